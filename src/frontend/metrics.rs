@@ -204,6 +204,7 @@ fn api_of(path: &str) -> usize {
     match path {
         "/change" | "/register-change" => 0,
         "/configuration" | "/metrics" | "/health" | "/readyz" | "/livez" | "/version" => 1,
+        health::status::STATUS_PATH => 1,
         path if path == "/v2" || path.starts_with("/v2/") => 2,
         _ => 3,
     }

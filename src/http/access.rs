@@ -12,6 +12,7 @@ use actix_web::dev::ServiceRequest;
 use actix_web::http::Method;
 use actix_web::http::header::AUTHORIZATION;
 use config::{Role, User, Users};
+use health::status::{CLIENTS_PATH, STATUS_PATH};
 use net::tls::Caller;
 
 use super::ApiError;
@@ -48,7 +49,7 @@ impl Access {
         let caller = request.conn_data::<Caller>();
         let Some((name, user)) = user(request, &users)?.or_else(|| named(caller, &users)) else {
             // Any node may read these paths, because its dashboard shows the other nodes' data.
-            let is_shown = ["/metrics", health::status::CLIENTS_PATH].contains(&path);
+            let is_shown = ["/metrics", STATUS_PATH, CLIENTS_PATH].contains(&path);
             return match is_shown && caller.is_some_and(Caller::is_any_node) {
                 true => Ok(()),
                 false => Err(ApiError::Unauthorized("Authentication is required.")),

@@ -10,6 +10,7 @@ use actix_web::http::header::{AUTHORIZATION, HeaderValue};
 use actix_web::middleware::Next;
 use actix_web::{HttpMessage, HttpRequest, web};
 use etcd_proto::{Code, Error};
+use health::status::STATUS_PATH;
 use kv::RequestError;
 use net::tls::Caller;
 use service::V3;
@@ -142,7 +143,8 @@ fn requirement(route: Option<&Route>, method: &Method, path: &str) -> Option<Req
     let is_read = matches!(*method, Method::GET | Method::HEAD);
     match route {
         _ if is_balancer_check(method, path) => None,
-        Some(route) if route.role(method).is_none() || is_read && route.path == "/metrics" => None,
+        Some(route) if route.role(method).is_none() => None,
+        Some(route) if is_read && (route.path == "/metrics" || path == STATUS_PATH) => None,
         Some(route) if is_read && route.path == viewer::PATH => Some(Requirement::User),
         _ if is_read && DISCOVERY.contains(&path) => Some(Requirement::User),
         _ => Some(Requirement::Root),

@@ -1,13 +1,14 @@
 //! Diagnostics on the admin listener. `GET /debug` returns the `NodeStatus` that `status` collects,
-//! `GET /debug/{variable}` one field of it, and `GET /raft` the replica's state.
+//! `GET /debug/{variable}` one field of it, and `GET /raft` the replica's state. Client listeners
+//! serve only the public part of the status.
 
 use std::time::Duration;
 
 use actix_web::{HttpResponse, web};
 use etcd_proto::AlarmType;
 use health::status::{
-    Alarms, Capacity, DiskStatus, MemberIndices, NodeStatus, Progress, Redundancy, Repair,
-    V3Details, V3Status, read,
+    Alarms, Capacity, DiskStatus, LimitUsage, MemberIndices, NodeStatus, Progress, Redundancy,
+    Repair, V3Details, V3Status, read,
 };
 use kv::{Consistency, KeyListing, RequestError};
 use raft::StateHash;
@@ -35,6 +36,11 @@ const NO_REPLICA: &str = "no replica runs on this node";
 /// `GET /debug`: the node's status as JSON. Each top-level field is called a *variable*.
 pub async fn all(state: State) -> HttpResponse {
     HttpResponse::Ok().json(json!(with_redundancy(&state).await))
+}
+
+/// `GET /v2/admin/status`: the part of the node's status that `/metrics` shows too.
+pub async fn public(state: State) -> HttpResponse {
+    HttpResponse::Ok().json(json!(with_redundancy(&state).await.public()))
 }
 
 pub(super) async fn with_redundancy(state: &ClientState) -> NodeStatus {
@@ -116,6 +122,7 @@ async fn status(state: &ClientState, redundancy: Option<Redundancy>) -> NodeStat
         timings: state.timings(),
         memory_use: state.context().accountant.describe(),
         capacity: describe_capacity(state),
+        account: LimitUsage::of(&state.context().accountant.account()),
         redundancy,
         repair: scrub::describe(state.context(), state.service.v3().as_ref()),
         v3: state.service.v3().map(|v3| describe_v3(&v3, state)),

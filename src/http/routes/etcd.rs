@@ -2,8 +2,9 @@
 
 use actix_web::web;
 use config::Role::Admin;
+use health::status::STATUS_PATH;
 
-use super::Handlers::{At, Custom};
+use super::Handlers::{At, Custom, Earlier};
 use super::{
     CLIENTS, HEALTH, LIVE, LIVE_CHECK, NODES, PAGE, PAGE_FILES, READY, READY_CHECK, Route, V2,
     V2_ADMIN, V2_BACKUP, V2_CLIENTS, V2_MEMBERS, V2_OTHERS, V2_RESTORE, VERSION, VIEWER, open,
@@ -16,6 +17,8 @@ use crate::http::resources::readable;
 
 /// Metrics need no login, even with etcd's authentication enabled.
 const METRICS: Route = open("/metrics", At(|path| readable(path, metrics::all)));
+/// The status shows no more than the metrics. Its handler is in the scope `/v2`.
+const STATUS: Route = open(STATUS_PATH, Earlier);
 
 /// The part of `/v2` that `gryadkactl` needs when the v2 API is off: `/members` and `/admin`.
 const V2_TOOLS: Route = route("/v2/*", Admin, Admin, Custom(add_v2_tools));
@@ -24,7 +27,7 @@ const NOTHING: Route = open("/*", Custom(add_not_found));
 
 /// The routes of a client listener, in addition to the v3 gateway.
 pub const V3_ROUTES: &[Route] =
-    &[V2_TOOLS, METRICS, HEALTH, READY, READY_CHECK, LIVE, LIVE_CHECK, VERSION, NOTHING];
+    &[STATUS, V2_TOOLS, METRICS, HEALTH, READY, READY_CHECK, LIVE, LIVE_CHECK, VERSION, NOTHING];
 
 /// The routes of a client listener with `--enable-v2`.
 pub const V2_AND_V3_ROUTES: &[Route] = &[
@@ -32,6 +35,7 @@ pub const V2_AND_V3_ROUTES: &[Route] = &[
     V2_BACKUP,
     V2_RESTORE,
     V2_CLIENTS,
+    STATUS,
     V2_ADMIN,
     V2_MEMBERS,
     V2_OTHERS,

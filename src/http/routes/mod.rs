@@ -260,6 +260,7 @@ fn add_v2(config: &mut web::ServiceConfig) {
 
 fn with_v2_admin(scope: actix_web::Scope) -> actix_web::Scope {
     scope
+        .service(readable("/admin/status", debug::public))
         .service(editable("/admin/upgrade", upgrade::level, upgrade::raise_level))
         .service(writable("/admin/index-floor", upgrade::raise_index_floor))
         .service(editable("/admin/scrub", scrub::show, scrub::start))

@@ -4,6 +4,7 @@
 mod dashboard;
 mod health;
 mod slowness;
+mod status;
 
 use std::path::Path;
 use std::process::{Command, Stdio};

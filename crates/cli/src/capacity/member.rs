@@ -1,26 +1,19 @@
-//! Decides from one member's metrics whether it has room for writes. The module does no I/O. In the
+//! Decides from one member's status whether it has room for writes. The module does no I/O. In the
 //! retention mode `fit`, a member discards its oldest history to stay within its limits.
 
-use health::capacity::{Limit, Resource, kept_bytes};
+use health::capacity::{Resource, kept_bytes};
+use health::status::{LimitUsage, NodeStatus};
 use indicatif::HumanBytes;
 
 use super::growth::Growth;
-use crate::cluster::metrics::Metrics;
 
-pub struct Member(pub Metrics);
-
-/// A member's usage of one limit, in the `fit` retention mode.
-struct LimitUsage {
-    limit: Limit,
-    live_bytes: u64,
-    history_bytes: u64,
-}
+pub struct Member(pub NodeStatus);
 
 impl Member {
     /// Describes the space that the member lacks, if any. The `fit` retention mode frees space by
     /// discarding history, and so does a restore for which `frees_history` is set.
     pub(crate) fn shortage(&self, growth: Growth, frees_history: bool) -> Option<String> {
-        let has_alarm = self.0.get_where("gryadka_alarm_active", "alarm", "NOSPACE") == Some(1.0);
+        let has_alarm = self.0.v3.as_ref().is_some_and(|v3| v3.alarms.nospace);
         if has_alarm && !frees_history && growth.of(Resource::Quota).total_bytes() > 0 {
             return Some("has the alarm NOSPACE".into());
         }
@@ -47,15 +40,16 @@ impl Member {
         let change = growth.of(resource);
         // For a while, each value is in the Raft log too.
         let log_bytes = if resource == Resource::Disk { change.total_bytes() } else { 0 };
-        match self.account(resource) {
+        let usage = self.usage(resource);
+        match usage.limit {
             // For the disk, use the free space and not the hard limit. That limit sets aside room
             // for a snapshot, and live data may use that room.
-            Some(account) if resource == Resource::Disk => {
-                let left = self.room(resource)?.saturating_add(account.history_bytes);
+            Some(_) if resource == Resource::Disk => {
+                let left = self.room(resource)?.saturating_add(usage.history_bytes);
                 Some((left, change.live_bytes + log_bytes))
             }
-            Some(LimitUsage { limit, live_bytes, .. }) => {
-                Some((limit.hard_bytes.saturating_sub(live_bytes), change.live_bytes))
+            Some(limit) => {
+                Some((limit.hard_bytes.saturating_sub(usage.live_bytes), change.live_bytes))
             }
             None => {
                 let freed = if frees_history { self.all_history(resource) } else { 0 };
@@ -94,39 +88,31 @@ impl Member {
 
     /// How much history `fit` keeps after the writes; `None` if it keeps all.
     fn kept_after(&self, growth: Growth, resource: Resource) -> Option<u64> {
-        let (account, change) = (self.account(resource)?, growth.of(resource));
+        let (usage, change) = (self.usage(resource), growth.of(resource));
+        let limit = usage.limit?;
         // A member whose live data is already at the limit discards nothing, as that would not
         // help.
-        account.limit.history_budget(account.live_bytes)?;
+        limit.history_budget(usage.live_bytes)?;
         // If the writes take it there, it discards all history on the way.
-        let live_bytes = account.live_bytes.saturating_add_signed(change.live_bytes);
-        let budget = account.limit.history_budget(live_bytes).unwrap_or(0);
-        let history_bytes = account.history_bytes.saturating_add_signed(change.history_bytes);
+        let live_bytes = usage.live_bytes.saturating_add_signed(change.live_bytes);
+        let budget = limit.history_budget(live_bytes).unwrap_or(0);
+        let history_bytes = usage.history_bytes.saturating_add_signed(change.history_bytes);
         (history_bytes > budget).then(|| kept_bytes(budget))
     }
 
-    /// Reads the usage of a limit. `None` if the member has no such limit, or is not in `fit` mode.
-    fn account(&self, resource: Resource) -> Option<LimitUsage> {
-        let get = |part| self.gauge(part, resource);
-        Some(LimitUsage {
-            limit: Limit { target_bytes: get("target")?, hard_bytes: get("wall")? },
-            live_bytes: get("live")?,
-            history_bytes: get("history")?,
-        })
+    /// The usage of a resource, which is empty if the member has no limit on it.
+    fn usage(&self, resource: Resource) -> LimitUsage {
+        self.0.account.get(resource.name()).copied().unwrap_or_default()
     }
 
     /// The free bytes. etcd reports only its quota.
     fn room(&self, resource: Resource) -> Option<u64> {
+        let NodeStatus { capacity, disk, .. } = &self.0;
         match resource {
-            Resource::Quota => {
-                let quota = self.get("etcd_server_quota_backend_bytes")?;
-                let used = self.get("etcd_mvcc_db_total_size_in_use_in_bytes")?;
-                let has_quota = quota > 0 && self.get("gryadka_has_quota") != Some(0);
-                has_quota.then(|| quota.saturating_sub(used))
-            }
-            Resource::Memory => self.get("gryadka_memory_room_bytes"),
-            Resource::Disk => self.get("gryadka_disk_room_bytes").or_else(|| {
-                Some(self.get("gryadka_disk_free_bytes")?.saturating_sub(storage::RESERVE_BYTES))
+            Resource::Quota => capacity.quota_bytes,
+            Resource::Memory => capacity.memory_bytes,
+            Resource::Disk => capacity.disk_bytes.or_else(|| {
+                Some(disk.as_ref()?.free_bytes?.saturating_sub(storage::RESERVE_BYTES))
             }),
         }
     }
@@ -134,18 +120,9 @@ impl Member {
     /// The size of the whole history. Only a whole restore frees it, and that needs a cluster
     /// without keys, so all stored data is history.
     fn all_history(&self, resource: Resource) -> u64 {
-        let stored = self.get("etcd_mvcc_db_total_size_in_use_in_bytes");
+        let stored = self.0.v3.as_ref().and_then(|v3| v3.size_bytes);
         let stored = stored.filter(|_| resource != Resource::Memory);
-        self.gauge("history", resource).or(stored).unwrap_or(0)
-    }
-
-    fn gauge(&self, part: &str, resource: Resource) -> Option<u64> {
-        let name = format!("gryadka_room_{part}_bytes");
-        Some(self.0.get_where(&name, "limit", resource.name())? as u64)
-    }
-
-    fn get(&self, name: &str) -> Option<u64> {
-        Some(self.0.get(name)? as u64)
+        self.0.account.get(resource.name()).map(|it| it.history_bytes).or(stored).unwrap_or(0)
     }
 }
 
@@ -160,6 +137,8 @@ fn place(resource: Resource) -> &'static str {
 #[cfg(test)]
 mod tests {
     use etcd_proto::KeyValue;
+    use health::status::read;
+    use serde_json::{Value, json};
 
     use super::*;
 
@@ -174,34 +153,28 @@ mod tests {
         growth
     }
 
-    fn fitting(limit: &str, live: u64, history: u64) -> Member {
-        Member(Metrics::parse(&gauges(limit, live, history)))
-    }
-
-    fn gauges(limit: &str, live: u64, history: u64) -> String {
-        let gauges = [("target", 8500), ("wall", 10_000), ("live", live), ("history", history)];
-        let line =
-            |(part, bytes)| format!("gryadka_room_{part}_bytes{{limit=\"{limit}\"}} {bytes}\n");
-        gauges.map(line).concat()
+    fn fitting(resource: &str, live: u64, history: u64) -> Member {
+        let limit = json!({ "targetBytes": 8500, "hardBytes": 10_000 });
+        let usage = json!({ "liveBytes": live, "historyBytes": history, "limit": limit });
+        Member(read(&json!({ "account": { resource: usage } })))
     }
 
     #[test]
     fn each_reported_limit_is_checked() {
-        let shortage = |text: &str, frees| {
-            Member(Metrics::parse(text)).shortage(write(None, Some(1000)), frees)
-        };
-        let etcd =
-            "etcd_server_quota_backend_bytes 2e+03\netcd_mvcc_db_total_size_in_use_in_bytes 1001";
-        for (metrics, place) in [
-            (etcd, "quota"),
-            ("gryadka_memory_room_bytes 129", "memory"),
-            ("gryadka_disk_room_bytes 1999", "disk"),
-            ("gryadka_disk_free_bytes 1000000", "disk"),
+        let shortage =
+            |status: &Value, frees| Member(read(status)).shortage(write(None, Some(1000)), frees);
+        let quota = json!({ "room": { "quotaBytes": 999 }, "v3": { "sizeBytes": 1001 } });
+        for (status, place) in [
+            (quota.clone(), "quota"),
+            (json!({ "room": { "memoryBytes": 129 } }), "memory"),
+            (json!({ "room": { "diskBytes": 1999 } }), "disk"),
+            (json!({ "disk": { "freeBytes": 1_000_000 } }), "disk"),
+            (json!({ "v3": { "alarms": { "NOSPACE": true } } }), "NOSPACE"),
         ] {
-            assert!(shortage(metrics, false).unwrap().contains(place), "{metrics}");
+            assert!(shortage(&status, false).unwrap().contains(place), "{status}");
         }
-        assert_eq!(shortage("gryadka_memory_room_bytes 130", false), None);
-        assert_eq!(shortage(etcd, true), None);
+        assert_eq!(shortage(&json!({ "room": { "memoryBytes": 130 } }), false), None);
+        assert_eq!(shortage(&quota, true), None);
     }
 
     #[test]
@@ -214,8 +187,8 @@ mod tests {
 
     #[test]
     fn live_data_may_pass_the_hard_limit_of_a_disk_at_the_cost_of_the_history() {
-        let member =
-            Member(Metrics::parse(&(gauges("disk", 0, 1000) + "gryadka_disk_room_bytes 29000")));
+        let mut member = fitting("disk", 0, 1000);
+        member.0.capacity.disk_bytes = Some(29_000);
         assert_eq!(member.shortage(write(None, Some(15_000)), false), None);
         assert!(member.discards(write(None, Some(15_000))));
         assert!(member.shortage(write(None, Some(15_001)), false).is_some());

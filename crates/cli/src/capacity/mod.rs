@@ -1,5 +1,5 @@
 //! Checks that the members can store a set of writes, before the first one is sent. `Growth`
-//! estimates the space that the writes need, and `Members` compares it with each member's metrics.
+//! estimates the space that the writes need, and `Members` compares it with each member's status.
 
 mod growth;
 pub mod history;
@@ -11,12 +11,11 @@ use os::terminal::warn;
 
 pub use self::growth::Growth;
 use self::member::Member;
-use crate::cluster::ClusterHandle;
 use crate::cluster::members::Skipped;
-use crate::cluster::metrics::Metrics;
+use crate::cluster::{ClusterHandle, read_status};
 
-/// How long a member may take to send its metrics.
-const METRICS_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a member may take to send its status.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The members that have reported their free space, with their URLs.
 pub struct Members(Vec<(String, Member)>);
@@ -27,11 +26,11 @@ impl Members {
         for (name, why) in skipped {
             warn(format!("note: the free space of {name} was not checked: {why}"));
         }
-        let reads = cluster.ask_all(async |node| Metrics::read(node, METRICS_TIMEOUT).await).await;
+        let reads = cluster.ask_all(async |node| read_status(node, STATUS_TIMEOUT).await).await;
         let mut members = Vec::new();
-        for (url, metrics) in cluster.urls().into_iter().zip(reads) {
-            match metrics {
-                Ok(metrics) => members.push((url.to_owned(), Member(metrics))),
+        for (url, status) in cluster.urls().into_iter().zip(reads) {
+            match status {
+                Ok(status) => members.push((url.to_owned(), Member(status))),
                 Err(error) => warn(format!("note: a node's free space was not checked: {error}")),
             }
         }

@@ -4,6 +4,7 @@ use std::io;
 use std::time::Duration;
 
 use client::{Operator, OperatorError};
+use health::Timings;
 
 const MAX_BYTES: usize = 16 << 20;
 
@@ -44,6 +45,15 @@ impl Metrics {
     /// The value of the sample whose `label` is `text`.
     pub(crate) fn get_where(&self, name: &str, label: &str, text: &str) -> Option<f64> {
         self.all(name).find(|sample| sample.label(label) == text).map(|sample| sample.value)
+    }
+
+    /// The latencies of the disk and of the links.
+    pub(crate) fn timings(&self) -> Timings {
+        let links = self.all("gryadka_link_round_trip_seconds");
+        Timings {
+            sync_ms: self.get("gryadka_disk_sync_seconds").map(|seconds| seconds * 1000.0),
+            round_trips_ms: links.map(|it| (it.label("name").into(), it.value * 1000.0)).collect(),
+        }
     }
 }
 

@@ -12,6 +12,8 @@ mod node;
 mod release;
 pub(crate) mod routes;
 pub(crate) mod server;
+mod status;
+mod status_from_metrics;
 
 use std::cell::{Cell, OnceCell};
 use std::collections::BTreeSet;
@@ -26,6 +28,7 @@ use tokio::time::{Instant, sleep};
 pub(crate) use self::identity::{cluster_id_at, etcd_id};
 pub(crate) use self::node::Node;
 pub use self::release::check_release;
+pub(crate) use self::status::read_status;
 use crate::error::ControlError;
 use crate::error::login::is_denied;
 

@@ -6,16 +6,13 @@ use client::{Operator, OperatorError};
 use futures::future::join_all;
 use health::status::{Repair, read};
 
-use crate::cluster::{ClusterHandle, Node};
+use crate::cluster::{ClusterHandle, Node, read_status};
 use crate::common_commands::status::repair::trouble;
-use crate::common_commands::status::{Report, endpoint, summary};
+use crate::common_commands::status::{Report, summary};
 use crate::error::ControlError;
 use crate::output::say;
 
 const PATH: &str = "/v2/admin/scrub";
-/// The text of the error from a node that has no store to scrub. Nodes send it with the
-/// same status as for an unknown route, so only the text distinguishes the two.
-const NO_STORE: &str = "no store of its own";
 const ACCEPTORS_SERVE: &str = "it has no store of its own to verify, and all acceptors serve";
 /// How long a node may take for one request. The scrub itself may take longer.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -32,7 +29,10 @@ pub async fn scrub(cluster: &ClusterHandle) -> Result<(), ControlError> {
     let started = cluster.ask_all(async |node| node.post_text(PATH, "", CALL_TIMEOUT).await).await;
     let scrubs = nodes.iter().zip(started).map(async |(node, started)| match started {
         Ok(_) => wait(node, None, Duration::ZERO).await.map(Some),
-        Err(OperatorError::Refused { message, .. }) if message.contains(NO_STORE) => {
+        // A node without a store starts no scrub, but has the route.
+        Err(OperatorError::Refused { status: 404, .. })
+            if node.get(PATH, CALL_TIMEOUT).await.is_ok() =>
+        {
             check_acceptors(node).await.map(|()| None)
         }
         Err(error) => Err(error.to_string()),
@@ -71,7 +71,7 @@ pub async fn scrub(cluster: &ClusterHandle) -> Result<(), ControlError> {
 
 /// Checks that a node's acceptors serve. That is the only check for a node without a store (Redis).
 async fn check_acceptors(node: &Operator) -> Result<(), String> {
-    let status = endpoint::describe(node, CALL_TIMEOUT).await.map_err(|error| error.to_string())?;
+    let status = read_status(node, CALL_TIMEOUT).await.map_err(|error| error.to_string())?;
     match summary::problems(&[Report { status, ..Report::default() }]).first() {
         Some((member, _, problem)) => Err(format!("{member} {problem}")),
         None => Ok(()),

@@ -3,7 +3,9 @@
 //!
 //! The budget for history is what the live data leaves of the target, or half of what it leaves of
 //! the hard limit if that is more. It depends on nothing that a member remembers, so a restart does
-//! not change it, and `gryadkactl` can compute it from the members' metrics.
+//! not change it, and `gryadkactl` can compute it from the members' status.
+
+use serde::{Deserialize, Serialize};
 
 use crate::capacity::stage::Stage;
 
@@ -44,7 +46,8 @@ impl Resource {
 }
 
 /// A limit on the sum of live data and history.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Limit {
     /// The soft limit: history is discarded to stay below it, unless live data comes close to it.
     pub target_bytes: u64,

@@ -2,9 +2,11 @@
 //!
 //! Serialize these types by way of [`Value`], which sorts the keys as all releases do.
 
+mod account;
 mod capacity;
 mod clients;
 mod proposer;
+mod public;
 mod replica;
 
 use std::collections::BTreeMap;
@@ -13,11 +15,13 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Value, json};
 
+pub use self::account::LimitUsage;
 pub use self::capacity::{Capacity, MemoryBudgets, MemoryShare, MemoryUse};
 pub use self::clients::{CLIENT_METRICS, CLIENTS_PATH, client_metric, merge_clients, sort_clients};
 pub use self::proposer::{
     AcceptorLink, CachedPromises, CollectorStatus, ProposerCounts, ProposerQueues, ProposerStatus,
 };
+pub use self::public::STATUS_PATH;
 pub use self::replica::{Contact, LogStatus, MemberIndices, Progress, ReplicaStatus};
 use crate::{Health, Timings};
 
@@ -31,7 +35,7 @@ pub fn read<T: DeserializeOwned + Default>(body: &Value) -> T {
     })
 }
 
-/// The response to `GET /debug`.
+/// The response to `GET /debug`. [`STATUS_PATH`] serves its [public](Self::public) part.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct NodeStatus {
@@ -65,6 +69,9 @@ pub struct NodeStatus {
     pub memory_use: Option<MemoryUse>,
     #[serde(rename = "room", skip_serializing_if = "is_default")]
     pub capacity: Capacity,
+    /// The usage of each resource that has a limit, by the resource's name.
+    #[serde(skip_serializing_if = "is_default")]
+    pub account: BTreeMap<String, LimitUsage>,
     #[serde(skip_serializing_if = "is_default")]
     pub v3: Option<V3Status>,
     #[serde(skip_serializing_if = "is_default")]
@@ -217,7 +224,7 @@ pub struct V3Status {
     pub quota_bytes: Option<u64>,
     pub has_quota: bool,
     pub alarms: Alarms,
-    /// Absent if a tool has derived the status from a node's metrics.
+    /// Absent from the public status.
     #[serde(flatten)]
     pub details: Option<V3Details>,
 }

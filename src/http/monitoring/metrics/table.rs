@@ -2,7 +2,7 @@
 
 use caspaxos::Configuration;
 use health::Cause;
-use health::capacity::{Resource, ResourceAccount};
+use health::capacity::ResourceAccount;
 use health::status::{NodeStatus, ProposerStatus, V3Status};
 
 use super::samples::Samples;
@@ -65,6 +65,12 @@ pub fn add_capacity(out: &mut Samples, status: &NodeStatus) {
     out.gauge("gryadka_memory_budget_bytes", &[], status.memory.total_bytes, "Total memory budget for requests, responses and events in transit.");
     out.gauge("gryadka_memory_room_bytes", &[], status.capacity.memory_bytes, "Memory left until the first writes are rejected.");
     out.gauge("gryadka_disk_room_bytes", &[], status.capacity.disk_bytes, "Disk space left until writes are rejected.");
+    for (resource, usage) in &status.account {
+        out.gauge("gryadka_room_live_bytes", &[("limit", resource)], usage.live_bytes, "What live data takes of the quota, the memory or the disk.");
+        out.gauge("gryadka_room_history_bytes", &[("limit", resource)], usage.history_bytes, "What history takes of it.");
+        out.gauge("gryadka_room_target_bytes", &[("limit", resource)], usage.limit.map(|it| it.target_bytes), "In the compaction mode fit, the sum of both that compactions aim for.");
+        out.gauge("gryadka_room_wall_bytes", &[("limit", resource)], usage.limit.map(|it| it.hard_bytes), "In the compaction mode fit, the sum of both that is never to be reached.");
+    }
     for (name, share) in &status.memory.shares {
         out.gauge("gryadka_memory_limit_bytes", &[("share", name)], share.limit_bytes, "Size of a share of the memory budget.");
         out.gauge("gryadka_memory_used_bytes", &[("share", name)], share.used_bytes, "Reserved part of a share.");
@@ -91,12 +97,6 @@ pub fn add_capacity(out: &mut Samples, status: &NodeStatus) {
 pub fn add_account(out: &mut Samples, account: &ResourceAccount) {
     out.gauge("gryadka_memory_counted_bytes", &[], account.memory.counted_bytes(), "Memory of the process by its own account: data, history, caches and traffic.");
     out.gauge("gryadka_memory_traffic_bytes", &[], account.memory.traffic.bytes(), "The part of it that connections and messages in transit hold.");
-    for (resource, limit) in Resource::ALL.into_iter().filter_map(|it| Some((it, account.present_limit(it)?))) {
-        out.gauge("gryadka_room_live_bytes", &[("limit", resource.name())], account.usage(resource).live_bytes, "What live data takes of the quota, the memory or the disk.");
-        out.gauge("gryadka_room_history_bytes", &[("limit", resource.name())], account.usage(resource).history_bytes, "What history takes of it.");
-        out.gauge("gryadka_room_target_bytes", &[("limit", resource.name())], account.fits_history.then_some(limit.target_bytes), "In the compaction mode fit, the sum of both that compactions aim for.");
-        out.gauge("gryadka_room_wall_bytes", &[("limit", resource.name())], account.fits_history.then_some(limit.hard_bytes), "In the compaction mode fit, the sum of both that is never to be reached.");
-    }
 }
 
 #[rustfmt::skip]

@@ -4,7 +4,6 @@
 mod acceptors;
 pub(crate) mod clients;
 pub(crate) mod debug;
-pub(crate) mod endpoint;
 mod links;
 mod probe;
 pub(crate) mod repair;

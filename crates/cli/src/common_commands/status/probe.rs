@@ -4,80 +4,71 @@ use std::time::Duration;
 
 use client::{Operator, OperatorError};
 use config::Deployment;
-use health::status::{NodeStatus, read};
+use health::status::{Alarms, NodeStatus, read};
 use health::{Cause, Health};
 use serde_json::{Value, json};
 
-use super::endpoint;
 use super::links;
 use super::repair;
-use super::report::Report;
-use crate::cluster::etcd_id;
+use super::report::{Deployed, Report};
+use crate::cluster::{etcd_id, read_status};
 use crate::error::login::explain;
 
 /// Collects the report of a node in a cluster file.
 pub(super) async fn status_of(node: &Deployment, timeout: Duration) -> Report {
     let client = node.client_url().map(|url| url.to_string());
     let admin = node.admin_url().map(|url| url.to_string());
-    let shown = json!({
-        "node": node.node,
-        "client": client,
-        "admin": admin,
-        "peer": node.peer_url(),
-        "data": node.data_dir,
-    });
-    let Some(url) = client else {
-        return Report { node: node.node.clone(), shown, ..Report::default() };
+    let (peer, data) = (node.peer_url().map(String::from), node.data_dir.clone());
+    let deployed = Some(Deployed { admin: admin.clone(), peer, data });
+    let known =
+        Report { node: node.node.clone(), client: client.clone(), deployed, ..Report::default() };
+    let Some(client) = client.as_deref().map(Operator::new) else { return known };
+    let status = async || match &admin {
+        Some(admin) => Some(Operator::new(admin).get("/debug", timeout).await.map(|it| read(&it))),
+        None => read_status(&client, timeout).await.ok().map(Ok),
     };
-    let body = async || match &admin {
-        Some(admin) => Some(Operator::new(admin).get("/debug", timeout).await),
-        None => {
-            endpoint::describe(&Operator::new(&url), timeout).await.ok().map(|it| Ok(json!(it)))
-        }
-    };
-    complete(shown, &Operator::new(&url), timeout, body).await
+    complete(known, &client, timeout, status).await
 }
 
 /// Collects the report of a client address. Unless the user named the node, its own name is shown.
 pub(super) async fn status_at(given_name: &str, url: &str, timeout: Duration) -> Report {
-    let name = Some(given_name).filter(|name| !url.ends_with(&format!("//{name}")));
+    let name = if url.ends_with(&format!("//{given_name}")) { "" } else { given_name };
+    let known = Report { node: name.into(), client: Some(url.into()), ..Report::default() };
     let client = Operator::new(url);
-    let body =
-        async || Some(endpoint::describe(&client, timeout).await.map(|status| json!(status)));
-    let mut shown = complete(json!({ "node": name, "client": url }), &client, timeout, body).await;
-    if shown.node.is_empty() {
-        shown.node = given_name.into();
+    let status = async || Some(read_status(&client, timeout).await);
+    let mut report = complete(known, &client, timeout, status).await;
+    if report.node.is_empty() {
+        report.node = given_name.into();
     }
-    shown
+    report
 }
 
-/// Builds a node's report from its client listener's responses and from `body`, which reads the
-/// node's status in the format of `/debug`.
+/// Completes what is `known` of a node with its client listener's responses and with its `status`.
 async fn complete(
-    mut shown: Value,
+    known: Report,
     client: &Operator,
     timeout: Duration,
-    body: impl AsyncFn() -> Option<Result<Value, OperatorError>>,
+    status: impl AsyncFn() -> Option<Result<NodeStatus, OperatorError>>,
 ) -> Report {
-    let describe = async || futures::join!(client.get("/version", timeout), body());
+    let describe = async || futures::join!(client.get("/version", timeout), status());
     let (health, earlier) = futures::join!(client.get("/health", timeout), describe());
     // The probe waits for the node to catch up, so a ready node is described again after it.
-    let (version, body) = if health.is_ok() { describe().await } else { earlier };
-    let (body, refused) = match body {
-        Some(Ok(body)) => (body, None),
+    let (version, status) = if health.is_ok() { describe().await } else { earlier };
+    let (status, refused) = match status {
+        Some(Ok(status)) => (Some(status), None),
         Some(Err(error @ OperatorError::Refused { .. })) => {
-            (Value::Null, Some(explain(error).to_string()))
+            (None, Some(explain(error).to_string()))
         }
-        Some(Err(OperatorError::Silent { .. })) | None => (Value::Null, None),
+        Some(Err(OperatorError::Silent { .. })) | None => (None, None),
     };
-    let status: NodeStatus = read(&body);
+    let (has_status, status) = (status.is_some(), status.unwrap_or_default());
     let has_responded = !matches!(health, Err(OperatorError::Silent { .. }));
-    let alarms = match body.is_null() && has_responded {
+    let alarms = match !has_status && has_responded {
         true => alarm_of_probe(client, timeout).await,
-        false => body["v3"]["alarms"].clone(),
+        false => status.v3.as_ref().map(|v3| v3.alarms.clone()),
     };
     // A node that rejects writes due to an alarm or lack of space is ready if it serves reads.
-    let is_read_only = status.health.as_ref().map_or(body.is_null() && !alarms.is_null(), |it| {
+    let is_read_only = status.health.as_ref().map_or(!has_status && alarms.is_some(), |it| {
         it.serves_reads && (it.lack_of_space().is_some() || it.has(Cause::CorruptAlarm))
     });
     let health = match health {
@@ -96,52 +87,30 @@ async fn complete(
         Ok(_) | Err(_) => health,
     };
     let version = version.unwrap_or_default();
-    (shown["protocol"], shown["pid"]) = (version["protocol"].clone(), version["pid"].clone());
-    shown["clusterId"] = match version.get("clusterId") {
-        None if !version.is_null() => etcd_id(client, timeout).await.into(),
-        id => id.cloned().into(),
+    let cluster_id = match version.get("clusterId") {
+        None if !version.is_null() => etcd_id(client, timeout).await,
+        _ => read(&version["clusterId"]),
     };
-    shown["release"] = version["gryadka"].clone();
     let store_problem = health.as_ref().ok().and_then(|it| read::<Option<String>>(&it["store"]));
     let has_store_problem = store_problem.is_some();
     let reason = store_problem.or(health.as_ref().err().map(ToString::to_string));
-    match health {
-        Ok(_) if has_store_problem => shown["storeCounts"] = false.into(),
-        Ok(health) => shown["chaos"] = health["chaos"].clone(),
-        Err(_) => {}
-    }
-    for field in ["role", "leaderName", "term", "uptimeSeconds", "redundancy", "v3", "memberNames"]
-    {
-        shown[field] = body[field].clone();
-    }
-    shown["appliedIndex"] = body["log"]["appliedIndex"].clone();
-    shown["diskBytes"] = body["disk"]["writtenBytes"].clone();
-    shown["diskFreeBytes"] = body["disk"]["freeBytes"].clone();
-    shown["alarms"] = alarms;
-    for field in ["memoryUse", "room", "health"] {
-        shown[field] = body[field].clone();
-    }
-    shown["isRepairing"] = body["repair"]["isUnderWay"].clone();
-    shown["isDiskFull"] = body["disk"]["isFull"].clone();
     let mut troubles = Vec::from_iter(refused);
     troubles.extend(troubles_of(&status, reason.is_none()));
-    shown["isDamaged"] = status.repair.scrub.damage.is_some().into();
-    shown["troubles"] = json!(troubles);
     Report {
-        node: shown["node"].as_str().or(version["node"].as_str()).unwrap_or_default().into(),
+        node: if known.node.is_empty() { read(&version["node"]) } else { known.node },
+        pid: version["pid"].as_u64(),
         ready: Some(reason.is_none()),
         reason,
         has_store_problem,
-        has_chaos: !shown["chaos"].is_null(),
+        chaos: health.ok().filter(|_| !has_store_problem).map_or_default(|it| it["chaos"].clone()),
         protocol: read(&version["protocol"]),
-        cluster_id: read(&shown["clusterId"]),
+        cluster_id,
         release: read(&version["gryadka"]),
-        unused_acceptor: None,
-        largest_prefix: None,
-        alarms: read(&shown["alarms"]),
+        alarms: alarms.unwrap_or_default(),
         troubles,
+        has_status,
         status,
-        shown,
+        ..known
     }
 }
 
@@ -174,11 +143,11 @@ fn troubles_of(status: &NodeStatus, is_ready: bool) -> Vec<String> {
 }
 
 /// Reads the alarm from etcd's health probe, which names it even to an unauthorized caller.
-async fn alarm_of_probe(client: &Operator, timeout: Duration) -> Value {
+async fn alarm_of_probe(client: &Operator, timeout: Duration) -> Option<Alarms> {
     match client.get("/health?serializable=true", timeout).await {
         Err(OperatorError::Refused { message, .. }) => {
-            message.strip_prefix("ALARM ").map_or(Value::Null, |name| json!({ name: true }))
+            message.strip_prefix("ALARM ").map(|name| read(&json!({ name: true })))
         }
-        _ => Value::Null,
+        _ => None,
     }
 }

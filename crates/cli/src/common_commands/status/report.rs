@@ -1,6 +1,8 @@
 //! `Report`: the facts that `gryadkactl status` has collected about one node.
 
-use health::status::{Alarms, NodeStatus};
+use std::path::PathBuf;
+
+use health::status::{Alarms, Capacity, NodeStatus};
 use health::{Cause, slow_parts};
 use serde_json::{Value, json};
 
@@ -8,11 +10,17 @@ use serde_json::{Value, json};
 #[cfg_attr(test, derive(serde::Deserialize), serde(default))]
 pub(crate) struct Report {
     pub node: String,
+    /// The URL of the client listener.
+    pub client: Option<String>,
+    /// What the cluster file says, if the node is from one.
+    pub deployed: Option<Deployed>,
+    pub pid: Option<u64>,
     /// Whether the node is ready; `None` if it serves no clients.
     pub ready: Option<bool>,
     pub reason: Option<String>,
     pub has_store_problem: bool,
-    pub has_chaos: bool,
+    /// The injected faults, as the health probe describes them; null if there are none.
+    pub chaos: Value,
     pub protocol: Option<String>,
     pub cluster_id: Option<String>,
     pub release: Option<String>,
@@ -21,10 +29,19 @@ pub(crate) struct Report {
     pub largest_prefix: Option<String>,
     pub alarms: Alarms,
     pub troubles: Vec<String>,
+    /// Whether the node has sent its `status`.
+    pub has_status: bool,
     #[cfg_attr(test, serde(flatten))]
     pub status: NodeStatus,
-    /// The JSON output. Fields are passed on as received, so that it works with every release.
-    pub shown: Value,
+}
+
+/// A node's other listeners and its data directory.
+#[derive(Clone)]
+#[cfg_attr(test, derive(serde::Deserialize))]
+pub(crate) struct Deployed {
+    pub admin: Option<String>,
+    pub peer: Option<String>,
+    pub data: PathBuf,
 }
 
 impl Report {
@@ -37,14 +54,51 @@ impl Report {
         !self.status.health.as_ref().is_some_and(|health| health.has(Cause::NoQuorum))
     }
 
+    /// The node's element of the JSON output.
     pub(crate) fn to_json(&self) -> Value {
-        let mut shown = self.shown.clone();
-        shown["node"] = json!(self.node);
+        let NodeStatus { replica, disk, repair, capacity, .. } = &self.status;
+        let (status, disk) = (&self.status, disk.as_ref());
+        let has_alarms = status.v3.is_some() || self.alarms != Alarms::default();
+        let mut shown = json!({
+            "node": self.node,
+            "client": self.client,
+            "pid": self.pid,
+            "protocol": self.protocol,
+            "clusterId": self.cluster_id,
+            "release": self.release,
+            "chaos": self.chaos,
+            "role": replica.role,
+            "leaderName": status.leader_name,
+            "term": replica.term,
+            "appliedIndex": replica.log.applied_index,
+            "uptimeSeconds": status.uptime_seconds,
+            "redundancy": status.redundancy,
+            "memberNames": status.member_names,
+            "v3": status.v3,
+            "alarms": has_alarms.then_some(&self.alarms),
+            "diskBytes": disk.and_then(|it| it.written_bytes),
+            "diskFreeBytes": disk.and_then(|it| it.free_bytes),
+            "isDiskFull": disk.map(|it| it.is_full),
+            "memoryUse": status.memory_use,
+            "room": (*capacity != Capacity::default()).then_some(capacity),
+            "health": status.health,
+            "isRepairing": self.has_status.then_some(repair.is_in_progress),
+            "isDamaged": repair.scrub.damage.is_some(),
+            "troubles": self.troubles,
+            "timings": status.timings,
+            "slow": slow_parts([(self.node.as_str(), &status.timings)]),
+        });
+        if let Some(Deployed { admin, peer, data }) = &self.deployed {
+            (shown["admin"], shown["peer"], shown["data"]) =
+                (json!(admin), json!(peer), json!(data));
+        }
         self.ready.iter().for_each(|ready| shown["ready"] = json!(ready));
         self.reason.iter().for_each(|reason| shown["reason"] = json!(reason));
         self.unused_acceptor.iter().for_each(|id| shown["unusedAcceptor"] = json!(id));
-        shown["timings"] = json!(self.status.timings);
-        shown["slow"] = json!(slow_parts([(self.node.as_str(), &self.status.timings)]));
+        self.largest_prefix.iter().for_each(|prefix| shown["largestPrefix"] = json!(prefix));
+        if self.has_store_problem {
+            shown["storeCounts"] = false.into();
+        }
         shown
     }
 }

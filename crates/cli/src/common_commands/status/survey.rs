@@ -5,7 +5,6 @@ use std::time::Duration;
 use client::Endpoint;
 use futures::future::join_all;
 use health::Cause;
-use serde_json::json;
 
 use super::Report;
 use super::probe::status_at;
@@ -52,7 +51,6 @@ pub(super) async fn note_largest_prefix(statuses: &mut [Report]) {
     }
     let serves = |it: &&mut Report| it.status.v3.is_some() && it.has_quorum();
     let Some(report) = statuses.iter_mut().find(serves) else { return };
-    let largest = usage::largest(&ClusterHandle::at(report.shown["client"].as_str())).await;
+    let largest = usage::largest(&ClusterHandle::at(report.client.as_deref())).await;
     report.largest_prefix = largest.unwrap_or_else(|error| Some(format!("unknown ({error})")));
-    report.shown["largestPrefix"] = json!(report.largest_prefix);
 }

@@ -28,7 +28,7 @@ fn table(statuses: &[Report]) -> Vec<Vec<String>> {
     for report in statuses {
         let NodeStatus { replica, disk, leader_name, uptime_seconds, .. } = &report.status;
         let ready = report.ready.map(|ready| match ready {
-            true if report.has_chaos => "chaos",
+            true if !report.chaos.is_null() => "chaos",
             true => "yes",
             false => "no",
         });

@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 
 use health::{Timings, slow_parts};
 
-use super::endpoint::timings;
 use crate::cluster::members::Skipped;
 use crate::cluster::metrics::Metrics;
 use crate::cluster::{ClusterHandle, Node};
@@ -143,7 +142,7 @@ impl NodeMetrics {
         let get = |name| metrics.get(name).unwrap_or_default();
         let mut figures = NodeMetrics {
             started: get("process_start_time_seconds"),
-            timings: timings(metrics),
+            timings: metrics.timings(),
             quorum_round_trip: metrics.get("gryadka_quorum_round_trip_seconds"),
             processor: get("gryadka_processor_seconds_total"),
             memory_bytes: get("process_resident_memory_bytes"),

@@ -1,16 +1,23 @@
-//! The status of a node that is known only by its client address.
+//! The fallback for members of release 0.10.0, which lack the route of the public status: rebuilds
+//! that status from their metrics. etcd needs it too, so the lines for its metrics must stay.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use client::{Operator, OperatorError};
-use health::status::{Alarms, Capacity, Member, MemoryUse, NodeStatus, Redundancy, V3Status};
-use health::{Cause, Finding, Timings};
+use health::capacity::{Limit, Resource};
+use health::status::{
+    Alarms, Capacity, LimitUsage, Member, MemoryUse, NodeStatus, Redundancy, Scrub, V3Status,
+};
+use health::{Cause, Finding};
 
-use crate::cluster::metrics::{Metrics, Sample};
+use super::metrics::{Metrics, Sample};
 
-/// Reconstructs parts of the admin listener's `/debug` from routes of the client listener.
-pub async fn describe(node: &Operator, timeout: Duration) -> Result<NodeStatus, OperatorError> {
+/// Reconstructs the public status from other routes of the client listener.
+pub(super) async fn describe(
+    node: &Operator,
+    timeout: Duration,
+) -> Result<NodeStatus, OperatorError> {
     let (metrics, stats, members) = futures::join!(
         Metrics::read(node, timeout),
         node.get("/v2/stats/self", timeout),
@@ -38,9 +45,7 @@ fn from_metrics(metrics: &Metrics, role: Option<&str>) -> NodeStatus {
     let members = metrics.all("gryadka_member_serving").map(|serving| {
         let id = serving.label("member");
         let is_full = is_set_for("gryadka_member_full", "member", id);
-        let problem = if is_full { "does not serve: it is full" } else { "does not serve" };
-        let problem = (serving.value == 0.0).then(|| problem.into());
-        (id.to_owned(), Member { problem, is_full, ..Member::default() })
+        (id.to_owned(), Member::public(serving.value != 0.0, is_full))
     });
     let names = metrics.all("gryadka_member_info");
     let names: BTreeMap<String, String> =
@@ -72,8 +77,9 @@ fn from_metrics(metrics: &Metrics, role: Option<&str>) -> NodeStatus {
         v3: count("gryadka_v3_keys").map(|keys| V3Status {
             revision: get("etcd_debugging_mvcc_current_revision"),
             compacted_revision: get("etcd_debugging_mvcc_compact_revision"),
-            history_start_ms: get("gryadka_v3_history_start_timestamp_seconds")
-                .map(|seconds| seconds.saturating_add(1).saturating_mul(1000)),
+            history_start_ms: metrics
+                .get("gryadka_v3_history_start_timestamp_seconds")
+                .map(|seconds| (seconds * 1000.0).round() as i64),
             fits_history: is_set("gryadka_v3_fits_history"),
             keys,
             size_bytes: count("etcd_mvcc_db_total_size_in_use_in_bytes"),
@@ -85,15 +91,16 @@ fn from_metrics(metrics: &Metrics, role: Option<&str>) -> NodeStatus {
             ..V3Status::default()
         }),
         memory_use: memory_use(metrics, count),
-        timings: timings(metrics),
+        timings: metrics.timings(),
         capacity: Capacity {
             memory_bytes: count("gryadka_memory_room_bytes"),
             disk_bytes: count("gryadka_disk_room_bytes"),
             quota_bytes: count("etcd_server_quota_backend_bytes")
-                .filter(|_| is_set("gryadka_has_quota"))
+                .filter(|quota| *quota > 0 && get("gryadka_has_quota") != Some(0))
                 .zip(count("etcd_mvcc_db_total_size_in_use_in_bytes"))
                 .map(|(quota, used)| quota.saturating_sub(used)),
         },
+        account: Resource::ALL.iter().filter_map(|it| limit_usage(metrics, it.name())).collect(),
         ..NodeStatus::default()
     };
     if get("gryadka_serves_writes").is_some() {
@@ -132,17 +139,18 @@ fn from_metrics(metrics: &Metrics, role: Option<&str>) -> NodeStatus {
     repair.total_bytes = count("gryadka_snapshot_total_bytes").unwrap_or(0);
     repair.fetched_keys = count("gryadka_repair_fetched_keys").unwrap_or(0);
     repair.total_keys = count("gryadka_repair_total_keys").unwrap_or(0);
-    repair.scrub.damage =
-        is_set("gryadka_scrub_found_damage").then(|| "a scrub has found damage".into());
+    repair.scrub = Scrub::public(is_set("gryadka_scrub_found_damage"));
     status
 }
 
-pub(super) fn timings(metrics: &Metrics) -> Timings {
-    let links = metrics.all("gryadka_link_round_trip_seconds");
-    Timings {
-        sync_ms: metrics.get("gryadka_disk_sync_seconds").map(|seconds| seconds * 1000.0),
-        round_trips_ms: links.map(|it| (it.label("name").into(), it.value * 1000.0)).collect(),
-    }
+fn limit_usage(metrics: &Metrics, resource: &str) -> Option<(String, LimitUsage)> {
+    let get = |part| {
+        Some(metrics.get_where(&format!("gryadka_room_{part}_bytes"), "limit", resource)? as u64)
+    };
+    let limit = get("target").zip(get("wall"));
+    let limit = limit.map(|(target_bytes, hard_bytes)| Limit { target_bytes, hard_bytes });
+    let (live_bytes, history_bytes) = (get("live")?, get("history")?);
+    Some((resource.into(), LimitUsage { live_bytes, history_bytes, limit }))
 }
 
 fn memory_use(metrics: &Metrics, count: impl Fn(&str) -> Option<u64>) -> Option<MemoryUse> {
@@ -155,6 +163,31 @@ fn memory_use(metrics: &Metrics, count: impl Fn(&str) -> Option<u64>) -> Option<
         is_full: count("gryadka_memory_full")? == 1,
         growing: label("gryadka_memory_growing_info"),
         top_client: label("gryadka_memory_top_client_info"),
-        top_user: None,
+        ..MemoryUse::default()
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_quota_counts_unless_the_member_says_that_it_has_none() {
+        let left = |text: &str| from_metrics(&Metrics::parse(text), None).capacity.quota_bytes;
+        let etcd =
+            "etcd_server_quota_backend_bytes 2e+03\netcd_mvcc_db_total_size_in_use_in_bytes 1001";
+        assert_eq!(left(etcd), Some(999));
+        assert_eq!(left(&format!("{etcd}\ngryadka_has_quota 1")), Some(999));
+        assert_eq!(left(&format!("{etcd}\ngryadka_has_quota 0")), None);
+    }
+
+    #[test]
+    fn each_limit_is_read() {
+        let gauges = [("target", 85), ("wall", 100), ("live", 6), ("history", 2)];
+        let line = |(part, bytes)| format!("gryadka_room_{part}_bytes{{limit=\"disk\"}} {bytes}\n");
+        let status = from_metrics(&Metrics::parse(&gauges.map(line).concat()), None);
+        let limit = Some(Limit { target_bytes: 85, hard_bytes: 100 });
+        let usage = LimitUsage { live_bytes: 6, history_bytes: 2, limit };
+        assert_eq!(status.account, [("disk".into(), usage)].into());
+    }
 }
