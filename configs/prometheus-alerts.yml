@@ -128,7 +128,7 @@ groups:
         expr: max by (job) (gryadka_deleted_keys{job=~"gryadka.*"}) > 10000 and max by (job) (gryadka_deleted_keys_oldest_seconds{job=~"gryadka.*"}) > 600
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.job }}: {{ $value }} deleted keys are not being collected; see GET /collector"
+          summary: "{{ $labels.job }}: {{ $value }} deleted keys are not being collected, usually because an acceptor is away; start its node, or run gryadkactl acceptors shrink"
       - alert: GryadkaHistoryNotCompacted
         expr: max by (job) (gryadka_v3_versions{job=~"gryadka.*"} - gryadka_v3_keys) > 1000000 and max by (job) (changes(etcd_debugging_mvcc_compact_revision{job=~"gryadka.*"}[6h])) == 0 unless max by (job) (gryadka_v3_fits_history) == 1
         for: 30m

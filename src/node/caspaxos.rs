@@ -183,14 +183,14 @@ pub fn start_proposer(
     let service = Service::new(Backend::Caspaxos(Arc::new(keyspace)), admitter);
     ask_peers(deployment, &acceptors, chaos);
     let collector = CollectorView::default();
-    spawn_background(
-        Collector::new(acceptors.clone(), proposer.collection, collector.clone()).run(),
-    );
+    let collection = Collector::new(acceptors.clone(), proposer.collection, collector.clone());
+    let absence_timeout = collection.max_pause();
+    spawn_background(collection.run());
     for url in deployment.peers.values() {
         spawn_background(net::dns::keep_fresh(url.host().to_owned()));
     }
     if deployment.self_repair {
-        spawn_background(acceptors.clone().repair());
+        spawn_background(acceptors.clone().repair(absence_timeout));
     } else {
         spawn_background(acceptors.clone().finish_resumption());
     }

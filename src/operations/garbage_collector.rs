@@ -119,6 +119,12 @@ impl Collector {
         (self.retain() / WATERMARKS_PER_RETENTION).max(self.interval())
     }
 
+    /// A time within which some node raises a watermark, unless all collectors are blocked. It is a
+    /// little longer than the retention, and covers one node's taking over from another.
+    pub fn max_pause(&self) -> Duration {
+        (self.period() + self.interval()) * WATERMARKS_PER_RETENTION
+    }
+
     async fn keep_raising(&self, progress: &Progress) {
         let mut turn = Turn::default();
         loop {
@@ -182,17 +188,34 @@ impl Collector {
             let since = progress.clean_until.get().unwrap_or_else(Instant::now);
             progress.clean_until.set((backlog > 0).then_some(since));
         }
-        if !self.acceptors.configuration().is_settled() {
-            return Err("a change of acceptors is under way".into());
-        }
-        let serving = statuses.into_iter().map(|(id, status)| match status {
-            Some(status) if status.is_confirmed && status.cluster.is_some() => Ok((id, status)),
-            Some(_) => Err(format!("acceptor {id} is not serving")),
-            None => Err(format!("acceptor {id} does not answer")),
-        });
-        let serving: Vec<_> = serving.collect::<Result<_, _>>()?;
+        let obstacle = self.obstacle(&statuses);
+        let serving = Vec::from_iter(statuses.into_iter().filter_map(|(id, it)| Some((id, it?))));
+        let is_urgent = serving.iter().any(|(_, status)| status.is_crowded());
+        self.acceptors.context().accountant.set_uncollected(obstacle.clone().filter(|_| is_urgent));
+        obstacle.map_or(Ok(()), Err)?;
         progress.dead.replace(serving.iter().map(|(id, it)| (id.clone(), it.dead)).collect());
         Ok(serving)
+    }
+
+    /// Why no tombstone can be removed now, and what an operator can do about it.
+    fn obstacle(&self, statuses: &[(AcceptorId, Option<AcceptorStatus>)]) -> Option<String> {
+        let missing = Vec::from_iter(statuses.iter().filter_map(|(id, status)| match status {
+            Some(status) if status.is_confirmed && status.cluster.is_some() => None,
+            Some(_) => Some(format!("acceptor {id} is not serving")),
+            None => Some(format!("acceptor {id} does not answer")),
+        }));
+        if missing.is_empty() {
+            let is_settled = self.acceptors.configuration().is_settled();
+            return (!is_settled).then(|| "a change of acceptors is under way".into());
+        }
+        let limit = match self.acceptors.context().config.deployment.self_repair {
+            true => "self-repair can do without only one acceptor",
+            false => "self-repair is off",
+        };
+        Some(format!(
+            "{}, and {limit}; start the missing nodes, or run `gryadkactl acceptors shrink`",
+            missing.join(", ")
+        ))
     }
 
     async fn keep_sweeping(&self, progress: &Progress) {

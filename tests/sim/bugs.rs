@@ -55,6 +55,14 @@ bugs! {
     CollectsWithoutAges,
     /// Registers are removed whatever they have promised.
     ForgetsPromises,
+    /// A removed acceptor is wiped before the others have rescanned without it.
+    WipesBeforeRescan,
+    /// A removed acceptor is admitted again with the registers that it had.
+    ReadmitsWithRegisters,
+    /// An absent acceptor is retired while another one is.
+    RetiresTwoAtOnce,
+    /// A proposer retires an acceptor that it cannot reach, although another node collects.
+    RetiresUnreached,
     /// Configuration steps that hide chosen values are allowed.
     HidesValues,
     /// Against rule 1: an acceptor grants the ballot that it has promised already.

@@ -26,7 +26,7 @@ impl Proposer {
             (Failure::Full(full), _) => {
                 // Name both causes, as a reply does not say whether the disk or the memory is full.
                 let generic = |rest| format!("{}, or in memory", Failure::Full(rest));
-                RequestError::Full(self.with_reasons(full, generic))
+                self.context.accountant.rejection(&self.with_reasons(full, generic))
             }
             // Blame an unfinished restore only if a quorum responds, so as not to hide an outage.
             (Failure::Failed, None) if !mark.admits(None) && self.hears_quorum(MAX_SILENCE) => {

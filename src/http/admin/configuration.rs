@@ -51,6 +51,7 @@ pub(crate) fn describe(acceptors: &AcceptorAdmin) -> Value {
         "accept": quorum(&configuration.accept),
         "settled": configuration.is_settled(),
         "rescanNeeded": !configuration.held.is_empty(),
+        "repairing": configuration.repairing().map(|target| target.id),
     })
 }
 
@@ -78,6 +79,9 @@ struct Posted {
     /// step requires a rescan, this node performs it. Gryadka JS's control node, which reads the
     /// keys of its own Redis servers, omits the field.
     rescanned: Option<bool>,
+    /// Whether to give up the acceptor under repair, even if the lists stay as they are.
+    #[serde(default)]
+    ends_repair: bool,
 }
 
 #[derive(Deserialize)]
@@ -228,7 +232,7 @@ async fn make_step(
         let error = UnsafeConfiguration::Mismatch { expected, found };
         return Ok(refuse_step(&error.into()));
     }
-    let says_nothing = posted.rescanned.is_none();
+    let (says_nothing, ends_repair) = (posted.rescanned.is_none(), posted.ends_repair);
     let step = match step(posted, &known) {
         Ok(step) => step,
         Err(why) => return malformed(&why),
@@ -238,6 +242,7 @@ async fn make_step(
     {
         return Ok(refused.answer());
     }
+    let step = if ends_repair { step.ending_repair() } else { step };
     let acceptors = acceptors.clone();
     // Spawn a task, so that the step survives a disconnect. The client can repeat its request.
     let made = spawn_background(async move {

@@ -39,13 +39,19 @@ async fn of_acceptors(admin: &AcceptorAdmin, cluster: Option<ClusterId>) -> Opti
     let members = statuses.into_iter().map(|(id, status)| {
         let link = proposer.acceptors.get(&id).cloned().unwrap_or_default();
         let problem = acceptor_problem(status, link, full.contains(&id), cluster);
-        let is_repaired = configuration.repairing().is_some_and(|it| it.id.to_string() == id);
-        let problem = problem.or(is_repaired.then(|| failed("it is being repaired")));
         (id, problem.unwrap_or_else(serving))
     });
+    let mut members = BTreeMap::from_iter(members);
+    // The acceptor under repair is a member even while it is in neither list.
+    if let Some(target) = configuration.repairing() {
+        let member = members.entry(target.id.to_string()).or_default();
+        if member.problem.is_none() {
+            *member = failed("it is being repaired");
+        }
+    }
     let quorums = [&configuration.prepare, &configuration.accept]
         .map(|quorum| (quorum.acceptors.iter(), quorum.size));
-    rate("acceptor", members.collect(), quorums)
+    rate("acceptor", members, quorums)
 }
 
 fn of_replicas(replica: &ReplicaStatus) -> Option<Redundancy> {

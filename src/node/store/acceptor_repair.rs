@@ -3,7 +3,8 @@
 //!
 //! If the store is corrupt, `CorruptStore` replies in its place until a proposer orders a wipe.
 //! Otherwise `MonitoredStore` wraps the store. It rejects calls that would create a second cluster,
-//! keeps `repair.json` current, and reports suspected corruption in its status replies.
+//! keeps `repair.json` current, and reports suspected corruption and a lack of space in its status
+//! replies.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -12,8 +13,9 @@ use std::time::Instant;
 use acceptor_store::{AcceptorStore, EmbeddedStore, SafetyCopyStore, StoreError};
 use caspaxos::acceptor::bootstrap_guard::BootstrapGuard;
 use caspaxos::repair::readiness::counts_in;
+use caspaxos::repair::retirement::Space;
 use caspaxos::repair::{SUSPECT, substitute, whole_in};
-use caspaxos::{Call, Epoch, Reply};
+use caspaxos::{AcceptorStatus, Call, Epoch, Reply};
 use identity::Nonce;
 use identity::bootstrap_evidence::BootstrapObstacle;
 use identity::start::Response;
@@ -92,6 +94,20 @@ impl MonitoredStore {
         (0..calls.len()).filter(is_rejected).collect()
     }
 
+    /// Reports whether tombstones threaten the node's memory or disk. A tombstone takes about as
+    /// much of one as of the other.
+    fn note_space(&self, status: &mut AcceptorStatus) {
+        let account = self.context.accountant.account();
+        let (tombstone_bytes, disk) = (account.tombstone_bytes(), account.disk);
+        let on_disk = disk.limit_bytes.map(|limit_bytes| {
+            (limit_bytes, limit_bytes.saturating_sub(disk.others_bytes + disk.live_bytes))
+        });
+        let in_memory = account.memory.available_bytes().zip(account.memory_room_bytes());
+        for (limit_bytes, free_bytes) in in_memory.into_iter().chain(on_disk) {
+            status.note_space(Space { limit_bytes, tombstone_bytes, free_bytes });
+        }
+    }
+
     fn record(&mut self) -> Option<()> {
         let (repair, membership) = (self.repair.as_ref()?, self.store.inner().membership());
         let epoch = membership.fence.configuration.as_ref()?.epoch;
@@ -113,10 +129,9 @@ impl AcceptorStore for MonitoredStore {
         self.problems.set_counts_in(counts_in(self.store.inner().membership()));
         self.record();
         for reply in &mut replies {
-            if let Reply::Status(status) = reply
-                && self.repair.is_some()
-                && is_suspect(&self.context)
-            {
+            let Reply::Status(status) = reply else { continue };
+            self.note_space(status);
+            if self.repair.is_some() && is_suspect(&self.context) {
                 status.known.insert(SUSPECT.into(), Default::default());
             }
         }

@@ -39,9 +39,10 @@ const RESUMING_TORN: &str = "some stores may lack their last writes after a powe
     taking the newest value of each key from all acceptors, which must stay up until that has finished";
 
 impl AcceptorAdmin {
-    /// Repairs acceptors for as long as the node runs.
-    pub(crate) async fn repair(self) {
-        let (mut repairer, mut warning) = (Repairer::default(), RepeatedWarning::default());
+    /// Repairs acceptors for as long as the node runs. `absence_timeout` is as in [`Repairer::new`].
+    pub(crate) async fn repair(self, absence_timeout: Duration) {
+        let (mut repairer, started) = (Repairer::new(absence_timeout), Instant::now());
+        let mut warning = RepeatedWarning::default();
         // `own` is the epoch that this proposer's latest step produced. `seen` holds the epoch and
         // the time of the last sign of progress: a new epoch, or fewer missing keys.
         let (mut own, mut seen) = (Epoch(0), (Epoch(0), Instant::now()));
@@ -60,7 +61,7 @@ impl AcceptorAdmin {
                 (seen, fewest_missing) = ((now.epoch, Instant::now()), missing);
             }
             let awaited = awaited_copy(cluster, &now, &statuses);
-            let next = repairer.next(cluster, &now, statuses);
+            let next = repairer.next(started.elapsed(), cluster, &now, statuses);
             let described = describe(&now, &next, fetched, keys)
                 .map(|it| Repair { waits_for: it.waits_for.or(awaited), ..it });
             self.view.store_problems.set_repair(described);
@@ -193,7 +194,9 @@ impl AcceptorAdmin {
     ) -> Result<Epoch, String> {
         let ends_torn_rescan = step.is_rescanned && now.awaits_torn_rescan();
         if step.is_rescanned {
-            let rewriting = AcceptorAdmin { rewrites: true, ..self.clone() };
+            // Reads are enough while the acceptor under repair is in neither list.
+            let rewrites = now.repairing().is_none_or(|it| now.acceptors().any(|id| *id == it.id));
+            let rewriting = AcceptorAdmin { rewrites, ..self.clone() };
             let show_progress = async {
                 loop {
                     sleep(POLL).await;
@@ -209,6 +212,11 @@ impl AcceptorAdmin {
         }
         let epoch = self.reconfigure(step).await.map_err(|it| it.to_string())?;
         match (now.repairing(), self.configuration().repairing()) {
+            (None, Some(target)) if target.is_retired => log::warn!(
+                "acceptor {} does not respond, and deleted keys need to be collected; the others \
+                 go on without it, and refill it when it returns",
+                target.id
+            ),
             (None, Some(target)) => log::warn!("acceptor {} is being repaired", target.id),
             (Some(target), None) => log::info!("acceptor {} is repaired", target.id),
             _ if ends_torn_rescan => {

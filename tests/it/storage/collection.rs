@@ -244,7 +244,8 @@ fn collection_waits_for_an_acceptor_that_is_down() {
     delete(&agent, url.clone());
     let collector = format!("{}/collector", cluster.admin_url(0));
     wait_until("it says whom it waits for", || {
-        get(&collector).json()["waitsFor"] == "acceptor a3 does not answer"
+        let reason = get(&collector).json()["waitsFor"].to_string();
+        reason.contains("acceptor a3 does not answer") && reason.contains("acceptors shrink")
     });
     wait_until("the backlog and its age are visible", || {
         let status = get(&collector).json();

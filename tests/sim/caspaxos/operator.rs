@@ -19,7 +19,8 @@ pub fn next_step(
     random: &mut SmallRng,
 ) -> Option<ConfigurationStep> {
     let Configuration { epoch, prepare, accept, held, .. } = now.clone();
-    let mut lists = Lists { epoch, prepare, accept, rescan_needed: !held.is_empty() };
+    let mut lists =
+        Lists { epoch, prepare, accept, rescan_needed: !held.is_empty(), repairing: None };
     let operation = draw_operation(&lists, wanted, all, random);
     // An operator who makes steps by hand may skip a rescan. Proposers must refuse that where it is unsafe.
     if now.acceptors().count() != wanted && random.random() {

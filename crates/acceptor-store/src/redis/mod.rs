@@ -18,6 +18,7 @@ mod replies;
 mod scripts;
 mod settings;
 mod signals;
+mod space;
 
 use std::io::Read;
 use std::net::{SocketAddr, TcpStream};
@@ -297,6 +298,12 @@ impl AcceptorStore for RedisStore {
                     }
                 }
                 calls => replies.extend(self.serve_on(&mut connection, calls)?),
+            }
+        }
+        for reply in &mut replies {
+            if let Reply::Status(status) = reply {
+                space::note(&mut connection, status)
+                    .map_err(|error| unreachable(&self.address, reason(&error)))?;
             }
         }
         if self.is_right_server(calls, &replies) && self.clock.read_if_due(&mut connection).is_ok()

@@ -202,7 +202,8 @@ impl<R: Registers> Acceptor<R> {
             request,
             MembershipRequest::Admit { .. } | MembershipRequest::AdmitStore { .. }
         );
-        let holds_registers = is_admission && self.registers.count()?.0 > 0;
+        let holds_registers =
+            is_admission && self.registers.count()?.0 > 0 && !is_planted!(ReadmitsWithRegisters);
         let before = self.membership.clone();
         let reply = self.membership.serve(call.cluster, request, holds_registers);
         if self.membership != before {

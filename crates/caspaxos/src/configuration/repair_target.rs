@@ -1,4 +1,5 @@
-//! The record of the acceptor under repair in a configuration. `repair/mod.rs` takes the steps.
+//! The record of the acceptor under repair in a configuration. `repair/mod.rs` decides when
+//! to take each of its steps.
 
 use std::collections::BTreeMap;
 
@@ -8,6 +9,8 @@ use crate::configuration::{AcceptorAddress, AcceptorId, Configuration, Configura
 
 /// The entry of [`Configuration::addresses`] that holds the [`RepairTarget`].
 const ENTRY: &str = "#repair";
+/// The value of that entry in a step that ends a repair.
+const NO_REPAIR: &str = "null";
 
 /// The acceptor that is being repaired.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -17,27 +20,66 @@ pub struct RepairTarget {
     /// Its positions in the prepare list and the accept list before the repair removed it.
     pub(crate) prepare: Option<usize>,
     pub(crate) accept: Option<usize>,
+    /// Whether it was removed because it was absent, so that its store may be intact.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_retired: bool,
 }
 
 impl RepairTarget {
     pub(crate) fn new(now: &Configuration, id: &AcceptorId) -> RepairTarget {
         let position = |quorum: &Quorum| quorum.acceptors.iter().position(|it| it == id);
         let (prepare, accept) = (position(&now.prepare), position(&now.accept));
-        RepairTarget { id: id.clone(), address: now.addresses.get(id).cloned(), prepare, accept }
+        let address = now.addresses.get(id).cloned();
+        RepairTarget { id: id.clone(), address, prepare, accept, is_retired: false }
     }
 
-    pub(crate) fn step(
-        &self,
-        now: &Configuration,
-        (prepare, accept): (Quorum, Quorum),
-        is_rescanned: bool,
-        is_last: bool,
-    ) -> ConfigurationStep {
-        let text = serde_json::to_string(&(!is_last).then_some(self));
-        let entry = AcceptorAddress(text.expect("it has only plain values").into());
-        let mut addresses = BTreeMap::from([(ENTRY.into(), entry)]);
+    /// The step that removes the acceptor from both lists, and keeps the sizes of the quorums.
+    pub(crate) fn removal(&self, now: &Configuration) -> ConfigurationStep {
+        let [prepare, accept] = [&now.prepare, &now.accept].map(|it| self.placed(it, None));
+        ConfigurationStep { prepare, accept, ..self.step(now) }
+    }
+
+    /// The step that records a rescan without the acceptor.
+    pub(crate) fn rescan(&self, now: &Configuration) -> ConfigurationStep {
+        ConfigurationStep { is_rescanned: true, ..self.step(now) }
+    }
+
+    /// The step that returns the acceptor to the accept list.
+    pub(crate) fn admission(&self, now: &Configuration) -> ConfigurationStep {
+        ConfigurationStep { accept: self.placed(&now.accept, self.accept), ..self.step(now) }
+    }
+
+    /// The step that returns the acceptor to the prepare list after a rescan, and ends the repair.
+    pub(crate) fn completion(&self, now: &Configuration) -> ConfigurationStep {
+        let prepare = self.placed(&now.prepare, self.prepare);
+        ConfigurationStep { prepare, ..self.rescan(now) }.ending_repair()
+    }
+
+    /// A step that records this target, and changes nothing else.
+    fn step(&self, now: &Configuration) -> ConfigurationStep {
+        let text = serde_json::to_string(self).expect("it has only plain values");
+        let mut addresses = BTreeMap::from([(ENTRY.into(), AcceptorAddress(text.into()))]);
         addresses.extend(self.address.clone().map(|address| (self.id.clone(), address)));
-        ConfigurationStep { from: now.epoch, prepare, accept, addresses, is_rescanned }
+        let (prepare, accept) = (now.prepare.clone(), now.accept.clone());
+        ConfigurationStep { from: now.epoch, prepare, accept, addresses, is_rescanned: false }
+    }
+
+    /// The list with the acceptor at this position, or without it.
+    fn placed(&self, quorum: &Quorum, position: Option<usize>) -> Quorum {
+        let mut quorum = quorum.clone();
+        quorum.acceptors.retain(|id| *id != self.id);
+        if let Some(position) = position {
+            quorum.acceptors.insert(position.min(quorum.acceptors.len()), self.id.clone());
+        }
+        quorum
+    }
+}
+
+impl ConfigurationStep {
+    /// Makes the step end any repair, even if it leaves the lists unchanged.
+    pub fn ending_repair(mut self) -> ConfigurationStep {
+        self.addresses.insert(ENTRY.into(), AcceptorAddress(NO_REPAIR.into()));
+        self
     }
 }
 
@@ -54,9 +96,12 @@ impl Configuration {
         before: &Configuration,
         named: &BTreeMap<AcceptorId, AcceptorAddress>,
     ) {
-        let is_same = (&self.prepare, &self.accept) == (&before.prepare, &before.accept);
+        // A resumption's last step changes only the size of the prepare quorum.
+        let is_same = (&self.prepare.acceptors, &self.accept)
+            == (&before.prepare.acceptors, &before.accept)
+            && (self.prepare.size == before.prepare.size || before.resumption().is_some());
         let kept = before.addresses.get(&ENTRY.into()).filter(|_| is_same);
-        let entry = named.get(&ENTRY.into()).or(kept).filter(|it| &*it.0 != "null");
+        let entry = named.get(&ENTRY.into()).or(kept).filter(|it| &*it.0 != NO_REPAIR);
         self.addresses.extend(entry.map(|entry| (ENTRY.into(), entry.clone())));
     }
 }

@@ -16,30 +16,30 @@
 //! [`RepairTarget`]). So any proposer can finish the repair, and no second one begins. Any other
 //! change of the acceptor lists ends the repair.
 //!
+//! An acceptor that is only absent takes the same steps if the others must [retire](retirement) it.
+//!
 //! If half or more of the acceptors are stale copies, no quorum is left to repair them.
 //! `Repairer::next` then restarts the cluster from the copies (`resumption.rs`), or halts. A store
 //! with a torn tail is not replaced, and returns as `torn_tail.rs` describes.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use identity::{ClusterId, Nonce, is_planted};
 use resumption::newest_fence;
+use retirement::Retirement;
+pub use statuses::{SUSPECT, Statuses};
+use statuses::{is_absent, is_intact, is_trusted};
 
 use super::acceptor::torn_tail;
 use super::acceptor::torn_tail::{WITHOUT_SELF_REPAIR, explain_wait};
 use crate::acceptor::membership::Membership;
 pub use crate::configuration::repair_target::RepairTarget;
-use crate::configuration::{AcceptorId, Configuration, ConfigurationStep, Quorum};
+use crate::configuration::{AcceptorId, Configuration, ConfigurationStep};
 use crate::fence::Fence;
 use crate::message::{AcceptorStatus, Call, Reply, Request};
+use crate::proposer::event::Instant;
 pub use crate::register::change_function::rewrite;
-
-/// A node adds this key to [`AcceptorStatus::known`] while a scrub (a check of its whole store) is
-/// running or has found corruption. `can_spare` then does not count on that acceptor.
-pub const SUSPECT: &str = "#suspect";
-
-/// The statuses of the acceptors that have responded.
-pub type Statuses = BTreeMap<AcceptorId, AcceptorStatus>;
 
 /// The next action of a repair.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -59,17 +59,31 @@ pub enum Next {
 }
 
 /// Decides the next repair action by comparing successive polls of the acceptors' statuses.
-#[derive(Default)]
 pub struct Repairer {
     previous: Statuses,
+    retirement: Retirement,
     /// While halted: the acceptor that kept running, and its status when the halt began.
     witness: Option<(AcceptorId, AcceptorStatus)>,
 }
 
 impl Repairer {
+    /// An absent acceptor may be retired once it has blocked garbage collection for
+    /// `absence_timeout`, which must exceed the pauses of a collector that works.
+    pub fn new(absence_timeout: Duration) -> Repairer {
+        let retirement = Retirement::new(absence_timeout);
+        Repairer { previous: Statuses::new(), retirement, witness: None }
+    }
+
     /// Returns the next action. `statuses` come from the configuration's acceptors and the acceptor
     /// under repair, and must have been requested after the previous call.
-    pub fn next(&mut self, ours: ClusterId, now: &Configuration, statuses: Statuses) -> Next {
+    pub fn next(
+        &mut self,
+        time: Instant,
+        ours: ClusterId,
+        now: &Configuration,
+        statuses: Statuses,
+    ) -> Next {
+        let for_absent = self.retirement.next_step(time, ours, now, &statuses).map(Next::Step);
         let before = std::mem::replace(&mut self.previous, statuses);
         let mut copies = self.previous.clone();
         copies.retain(|id, it| it.cluster == Some(ours) && now.has(id));
@@ -82,6 +96,7 @@ impl Repairer {
         self.halt(now, &copies, &stale)
             .or_else(|| resume(now, copies, &stale))
             .or(for_torn)
+            .or(for_absent)
             .unwrap_or_else(|| self.repair_one(ours, now, &before))
     }
 
@@ -117,7 +132,7 @@ impl Repairer {
     /// is empty or stale. It waits unless the other acceptors are an intact quorum.
     fn repair_one(&self, ours: ClusterId, now: &Configuration, before: &Statuses) -> Next {
         let statuses = &self.previous;
-        let is_intact = |it: &AcceptorStatus| it.cluster == Some(ours) && it.is_confirmed;
+        let is_intact = |it: &AcceptorStatus| is_intact(ours, it);
         // Require the same status twice, to skip an acceptor that is starting or being admitted.
         let is_damaged = |id: &&AcceptorId| {
             let Some((was, is)) = before.get(*id).zip(statuses.get(*id)) else { return false };
@@ -143,33 +158,39 @@ impl Repairer {
             return Next::Wait(format!("acceptor {id} waits for a quorum of intact acceptors"));
         }
         let is_member = now.has(id);
-        let (prepare, accept) = (&now.prepare, &now.accept);
+        let needs_rescan = !is_member && !now.held.is_empty();
         // The first arm and the last three are steps 1 to 4 in the module's list.
-        let (prepare, accept, is_rescanned) = match statuses.get(id) {
-            _ if damaged.contains(&id) => (without(prepare, id), without(accept, id), false),
-            None => return Next::Wait(format!("acceptor {id} does not respond; start it")),
+        Next::Step(match statuses.get(id) {
+            _ if damaged.contains(&id) => target.removal(now),
+            // Garbage collection waits for this rescan, so the rescan must not wait for the target.
+            _ if needs_rescan && is_absent(ours, id, statuses) => target.rescan(now),
             Some(AcceptorStatus { cluster: Some(held), .. }) if *held != ours => {
                 return Next::Wait(format!("acceptor {id} holds the data of cluster {held}"));
+            }
+            None => {
+                return Next::Wait(format!(
+                    "acceptor {id} does not respond; start it, and it will be refilled, or remove \
+                     it with `gryadkactl acceptors shrink {id}`"
+                ));
             }
             Some(status) if is_member && !is_intact(status) => {
                 return Next::Wait(format!("acceptor {id} is not confirmed yet"));
             }
-            Some(status) if !is_member && status.registers + status.dead > 0 => {
-                if now.held.is_empty() {
+            Some(status) if !is_member && must_be_wiped(status) => {
+                if !needs_rescan || is_planted!(WipesBeforeRescan) {
                     return Next::Wipe(target);
                 }
-                (prepare.clone(), accept.clone(), true)
+                target.rescan(now)
             }
-            Some(_) if !is_member && target.accept.is_some() => {
-                (prepare.clone(), with(accept, id, target.accept), false)
-            }
-            Some(_) => {
-                let lists = (with(prepare, id, target.prepare), accept.clone());
-                return Next::Step(target.step(now, lists, true, true));
-            }
-        };
-        Next::Step(target.step(now, (prepare, accept), is_rescanned, false))
+            Some(_) if !is_member && target.accept.is_some() => target.admission(now),
+            Some(_) => target.completion(now),
+        })
     }
+}
+
+/// Whether a store that has left the lists holds anything that could revive a deleted key.
+fn must_be_wiped(status: &AcceptorStatus) -> bool {
+    status.registers + status.dead > 0 && !is_planted!(ReadmitsWithRegisters)
 }
 
 fn is_half(now: &Configuration, acceptors: &[AcceptorId]) -> bool {
@@ -284,32 +305,14 @@ pub fn can_spare(
     id: &AcceptorId,
     statuses: &Statuses,
 ) -> bool {
-    let is_intact = |it: &AcceptorStatus| {
-        let is_suspect = it.known.contains_key(&SUSPECT.into()) && !is_planted!(CountsOnSuspects);
-        it.cluster == Some(ours) && it.is_confirmed && !is_suspect
-    };
-    let others = statuses.iter().filter(|(other, it)| *other != id && is_intact(it));
+    let others = statuses.iter().filter(|(other, it)| *other != id && is_trusted(ours, it));
     now.repairing().is_none() && now.is_quorum(others.map(|(other, _)| other))
 }
 
 /// The first step of a repair, for an acceptor that still serves. Each configuration has only one
 /// successor, so two acceptors cannot leave at the same time.
 pub fn leave(now: &Configuration, id: &AcceptorId) -> ConfigurationStep {
-    let lists = (without(&now.prepare, id), without(&now.accept, id));
-    RepairTarget::new(now, id).step(now, lists, false, false)
-}
-
-fn without(quorum: &Quorum, id: &AcceptorId) -> Quorum {
-    let acceptors = quorum.acceptors.iter().filter(|it| *it != id).cloned().collect();
-    Quorum { acceptors, size: quorum.size }
-}
-
-fn with(quorum: &Quorum, id: &AcceptorId, position: Option<usize>) -> Quorum {
-    let mut quorum = without(quorum, id);
-    if let Some(position) = position {
-        quorum.acceptors.insert(position.min(quorum.acceptors.len()), id.clone());
-    }
-    quorum
+    RepairTarget::new(now, id).removal(now)
 }
 
 /// If this acceptor is a serving member and no repair is in progress, returns its cluster and the
@@ -347,6 +350,8 @@ pub fn substitute(held: Option<ClusterId>, nonce: Nonce, call: &Call) -> Option<
 
 pub mod readiness;
 pub(crate) mod resumption;
+pub mod retirement;
 pub mod safety_copy;
+mod statuses;
 #[cfg(test)]
 mod tests;

@@ -62,7 +62,9 @@ pub(crate) fn begin(
     let mut next = configuration.ok_or("no copy has a configuration")?;
     let is_alike = |it: &Configuration| {
         (it.is_settled() || it.resumption().is_some())
-            && it.repairing().is_none()
+            // Torn stores can do without an acceptor that has left the lists. Old copies cannot,
+            // because it may have returned after they were taken.
+            && it.repairing().is_none_or(|target| !is_from_copies && !it.has(&target.id))
             && it.accept == next.accept
     };
     if !copies.values().all(|it| it.fence.configuration.as_ref().is_some_and(is_alike)) {

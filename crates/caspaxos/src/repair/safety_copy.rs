@@ -1,10 +1,11 @@
 //! Decides when an acceptor must back up its store before self-repair overwrites it. The backup is
-//! a *safety copy*. It is needed before a repair wipes a stale store, and before a *resumption*, in
-//! which the cluster restarts from old copies of its stores (`resumption.rs`).
+//! a *safety copy*. It is needed before a repair wipes a stale or retired store, and before a
+//! *resumption*, in which the cluster restarts from old copies of its stores (`resumption.rs`).
 //!
 //! Store generations show that stores contradict one another, but not which the operator wants. In
 //! a resumption, the newest store may be the only one that records a delete. And a store that looks
-//! stale may be the right one, put back after the others have continued from old copies.
+//! stale, or was retired, may be the right one, put back after the others have continued from old
+//! copies.
 //!
 //! Both a resumption and a repair raise the store's fence before they change any register. So the
 //! acceptor saves the copy before it adopts such a fence, and rejects the fence if saving fails.
@@ -22,7 +23,7 @@ use crate::repair::resumption::SKIPPED_EPOCHS;
 pub enum Cause {
     /// The cluster is restarting from old copies of its stores, or has done so without this store.
     Resumption,
-    /// The store is stale, and will be emptied.
+    /// The store is stale or retired, and will be emptied.
     Repair,
 }
 
@@ -55,7 +56,9 @@ pub fn cause(id: &AcceptorId, status: &AcceptorStatus, call: &Call) -> Option<Ca
     // Stores that are only torn have one history, so resuming overwrites no write of theirs.
     let is_resumption = is_resumption && next.resumption().is_none_or(|it| it.is_from_copies());
     let is_target = |it: &Configuration| it.repairing().is_some_and(|target| target.id == *id);
-    let is_repair = is_target(next) && !is_target(current) && !status.is_confirmed;
+    // A retired store is not known to be corrupt, even if it has kept running.
+    let is_retired = next.repairing().is_some_and(|target| target.is_retired);
+    let is_repair = is_target(next) && !is_target(current) && (is_retired || !status.is_confirmed);
     match (is_resumption, is_repair) {
         (true, _) => Some(Cause::Resumption),
         (false, true) => Some(Cause::Repair),

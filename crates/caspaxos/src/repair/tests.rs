@@ -13,9 +13,9 @@ fn next(now: &Configuration, first: AcceptorStatus) -> Next {
     let intact = AcceptorStatus { cluster: OURS, is_confirmed: true, ..Default::default() };
     let mut statuses = Statuses::from(["b", "c"].map(|id| (id.into(), intact.clone())));
     statuses.insert("a".into(), first);
-    let mut repairer = Repairer::default();
-    repairer.next(OURS.unwrap(), now, statuses.clone());
-    repairer.next(OURS.unwrap(), now, statuses)
+    let mut repairer = Repairer::new(Duration::MAX);
+    repairer.next(Duration::ZERO, OURS.unwrap(), now, statuses.clone());
+    repairer.next(Duration::ZERO, OURS.unwrap(), now, statuses)
 }
 
 fn three(prepare: usize, accept: usize) -> Configuration {
@@ -44,7 +44,8 @@ fn nothing_is_done_to_another_clusters_data_or_without_a_quorum() {
     let foreign = AcceptorStatus { cluster: ClusterId::new(8), ..Default::default() };
     assert_eq!(next(&three(2, 2), foreign.clone()), Next::Nothing);
     let removed = after(&three(2, 2), AcceptorStatus::default());
-    assert_matches!(next(&removed, foreign), Next::Wait(_));
+    let rescanned = after(&removed, foreign.clone());
+    assert_matches!(next(&rescanned, foreign), Next::Wait(_));
     assert_matches!(next(&three(3, 1), AcceptorStatus::default()), Next::Wait(_));
 }
 
@@ -56,9 +57,9 @@ fn a_cluster_resumes_only_from_the_copies_of_all_acceptors() {
         let statuses = Statuses::from_iter(
             ids.into_iter().zip(counts.iter().map(|it| store_at(*it, now, false))),
         );
-        let mut repairer = Repairer::default();
-        repairer.next(OURS.unwrap(), now, statuses.clone());
-        repairer.next(OURS.unwrap(), now, statuses)
+        let mut repairer = Repairer::new(Duration::MAX);
+        repairer.next(Duration::ZERO, OURS.unwrap(), now, statuses.clone());
+        repairer.next(Duration::ZERO, OURS.unwrap(), now, statuses)
     };
     let Next::Resume(fence, _) = next(&three(2, 2), &[1, 2, 3]) else {
         panic!("it does not resume")
@@ -92,11 +93,11 @@ fn a_torn_copy_does_not_resume_beside_a_running_acceptor_that_has_missed_a_poll(
     let mut torn = store_at(3, &now, false);
     torn.known.insert("#torn".into(), torn.claim.store_version());
     let mut statuses = Statuses::from([("a".into(), store_at(2, &now, false)), ("b".into(), torn)]);
-    let mut repairer = Repairer::default();
-    repairer.next(OURS.unwrap(), &now, statuses.clone());
+    let mut repairer = Repairer::new(Duration::MAX);
+    repairer.next(Duration::ZERO, OURS.unwrap(), &now, statuses.clone());
     statuses.insert("c".into(), store_at(9, &now, true));
-    assert_eq!(repairer.next(OURS.unwrap(), &now, statuses.clone()), Next::Nothing);
-    assert_matches!(repairer.next(OURS.unwrap(), &now, statuses), Next::Halt(_));
+    assert_eq!(repairer.next(Duration::ZERO, OURS.unwrap(), &now, statuses.clone()), Next::Nothing);
+    assert_matches!(repairer.next(Duration::ZERO, OURS.unwrap(), &now, statuses), Next::Halt(_));
 }
 
 #[test]
@@ -106,9 +107,9 @@ fn an_outdated_proposer_counts_old_copies_in_the_newest_configuration() {
         let mut statuses = Statuses::from_iter(old);
         let newest = Configuration { epoch: Epoch(2), ..newest };
         statuses.insert("c".into(), store_at(9, &newest, true));
-        let mut repairer = Repairer::default();
-        repairer.next(OURS.unwrap(), &own, statuses.clone());
-        matches!(repairer.next(OURS.unwrap(), &own, statuses), Next::Halt(_))
+        let mut repairer = Repairer::new(Duration::MAX);
+        repairer.next(Duration::ZERO, OURS.unwrap(), &own, statuses.clone());
+        matches!(repairer.next(Duration::ZERO, OURS.unwrap(), &own, statuses), Next::Halt(_))
     };
     let two = |ids: [&str; 2]| Configuration::uniform(Epoch(1), &ids.map(Into::into), 2, 2);
     assert!(halts(three(2, 2), three(2, 2)));
@@ -120,11 +121,11 @@ fn an_outdated_proposer_counts_old_copies_in_the_newest_configuration() {
 fn a_newer_store_halts_serving_copies_only_if_it_has_kept_running() {
     let now = three(2, 2);
     let status = |count, is_confirmed| store_at(count, &now, is_confirmed);
-    let mut repairer = Repairer::default();
+    let mut repairer = Repairer::new(Duration::MAX);
     let mut next = |copies: &[&str], has_kept_running: Option<bool>| {
         let mut all = Statuses::from_iter(has_kept_running.map(|it| ("c".into(), status(9, it))));
         all.extend(copies.iter().map(|id| ((*id).into(), status(2, true))));
-        repairer.next(OURS.unwrap(), &now, all)
+        repairer.next(Duration::ZERO, OURS.unwrap(), &now, all)
     };
     next(&["a", "b"], Some(true));
     assert_matches!(next(&["a", "b"], Some(true)), Next::Halt(_));
@@ -148,11 +149,11 @@ fn only_another_change_of_the_lists_ends_a_repair() {
 #[test]
 fn a_halt_lasts_until_a_quorum_is_current() {
     let now = three(2, 2);
-    let mut repairer = Repairer::default();
+    let mut repairer = Repairer::new(Duration::MAX);
     let mut halts = |stores: &[(&str, u64, bool)]| {
         let all =
             stores.iter().map(|(id, count, runs)| ((*id).into(), store_at(*count, &now, *runs)));
-        matches!(repairer.next(OURS.unwrap(), &now, all.collect()), Next::Halt(_))
+        matches!(repairer.next(Duration::ZERO, OURS.unwrap(), &now, all.collect()), Next::Halt(_))
     };
     let serving = [("a", 2, true), ("b", 2, true), ("c", 9, true)];
     halts(&serving);

@@ -109,6 +109,11 @@ impl ResourceAccount {
         history_bytes <= budget_bytes.midpoint(limit.hard_bytes - live_bytes)
     }
 
+    /// The memory of a CASPaxos acceptor's deleted keys, which are all the history that it has.
+    pub fn tombstone_bytes(&self) -> u64 {
+        if self.may_lag { 0 } else { self.memory.data_memory.history_bytes }
+    }
+
     /// The bytes that can be added before the busiest writers are rejected. `None` without a limit.
     pub fn memory_room_bytes(&self) -> Option<u64> {
         self.memory.available_bytes()?;

@@ -47,11 +47,16 @@ pub struct MemoryUse {
     /// While memory is low, the address of the client adding the most data. `top_user` is its user.
     pub top_client: Option<String>,
     pub top_user: Option<String>,
+    /// Why deleted CASPaxos keys are not collected, while they threaten an acceptor's space.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub uncollected: Option<String>,
 }
 
 impl MemoryUse {
     /// Old versions and deleted keys.
     pub const HISTORY: &str = "history";
+    /// Deleted and expired CASPaxos keys that await garbage collection.
+    pub const DELETED_KEYS: &str = "deleted keys";
     /// Connections, and their requests and responses.
     pub const CLIENTS: &str = "clients";
     /// Other processes under the same limit.
@@ -76,6 +81,7 @@ impl MemoryUse {
             self.limit_bytes >> 20
         );
         let remedy = match self.growing.as_deref() {
+            _ if let Some(why) = &self.uncollected => why,
             Some(Self::CLIENTS) => {
                 "clients hold the most, with their connections and messages; `gryadkactl clients` \
                  lists them; close connections or raise the limit"
@@ -103,7 +109,7 @@ impl MemoryUse {
         }
         text += match self.growing.as_deref() {
             // Do not advise deleting data, because a delete only adds to the history.
-            Some(Self::HISTORY) => "; raise the limit",
+            Some(Self::HISTORY | Self::DELETED_KEYS) => "; raise the limit",
             _ => "; raise the limit or delete data",
         };
         if keeps_history {

@@ -51,6 +51,8 @@ pub struct Accountant {
     ranking: Mutex<Ranking>,
     /// The history budget that each voter last reported, or `None` for a voter that did not.
     budgets: Mutex<Vec<Option<Budget>>>,
+    /// See [`MemoryUse::uncollected`].
+    uncollected: Mutex<Option<String>>,
 }
 
 #[derive(Default)]
@@ -85,7 +87,7 @@ impl Accountant {
             && (account.limits_clients() || account.holds_back_deletes())
             && !clients::may_grow(self.allowance(&account), bytes);
         self.count(bytes);
-        let decision = Self::judge(&account, is_heavy, cost);
+        let decision = Self::judge(&account, is_heavy, cost).map_err(|why| self.rejection(why));
         if cost.adds_data() && account.limits_clients() {
             *lock(&self.ranking).has_admitted[0].get_or_insert(false) |= decision.is_ok();
         }
@@ -125,7 +127,21 @@ impl Accountant {
         }
     }
 
-    fn judge(account: &ResourceAccount, is_heavy: bool, cost: Cost) -> Result<(), RequestError> {
+    /// Records what keeps deleted CASPaxos keys from being collected, while that is urgent.
+    pub fn set_uncollected(&self, obstacle: Option<String>) {
+        *lock(&self.uncollected) =
+            obstacle.map(|why| format!("deleted keys are not collected, because {why}"));
+    }
+
+    /// The error for a write that lacks space. It names uncollected keys if they are the cause.
+    pub fn rejection(&self, shortage: &str) -> RequestError {
+        RequestError::Full(match &*lock(&self.uncollected) {
+            Some(why) => format!("{shortage}; {why}"),
+            None => shortage.into(),
+        })
+    }
+
+    fn judge(account: &ResourceAccount, is_heavy: bool, cost: Cost) -> Result<(), &'static str> {
         let why = match account.admit(Role::Entry { is_heavy }, cost) {
             Ok(_) => return Ok(()),
             Err(Shortage::History) if is_planted!(DeletesAreFree) => return Ok(()),
@@ -140,7 +156,7 @@ impl Accountant {
                 "no space is left in memory for the clients that add the most data"
             }
         };
-        Err(RequestError::Full(why.into()))
+        Err(why)
     }
 
     fn count(&self, bytes: u64) {
@@ -241,18 +257,20 @@ impl Accountant {
             is_low,
             limits_clients: account.stage >= Stage::Low && account.limits_clients(),
             is_full: account.stage >= Stage::Full,
-            growing: is_low.then(|| name_of(cause).to_owned()),
+            growing: is_low.then(|| name_of(cause, &account).to_owned()),
+            uncollected: lock(&self.uncollected).clone(),
             top_client: top_client.map(|(address, _)| address.to_string()),
             top_user: top_client.and_then(|(_, user)| user.clone()),
         })
     }
 }
 
-fn name_of(cause: Cause) -> &'static str {
+fn name_of(cause: Cause, account: &ResourceAccount) -> &'static str {
     match cause {
         Cause::Keys => "keys",
         Cause::Leases => "leases",
         Cause::Ttls => "keys with TTLs",
+        Cause::History if account.tombstone_bytes() > 0 => MemoryUse::DELETED_KEYS,
         Cause::History => MemoryUse::HISTORY,
         Cause::Clients => MemoryUse::CLIENTS,
         Cause::OtherProcesses => MemoryUse::OTHER_PROCESSES,

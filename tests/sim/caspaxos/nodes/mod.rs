@@ -11,6 +11,7 @@ mod identities;
 mod links;
 mod liveness;
 mod only_copy;
+mod outages;
 mod reach;
 mod resuming;
 mod tasks;
@@ -24,9 +25,11 @@ use std::time::Duration;
 
 use acceptor_store::AcceptorStore;
 use api::Api;
+use bytes::Bytes;
 use caspaxos::acceptor::bootstrap_guard::BootstrapGuard;
 use caspaxos::repair::SUSPECT;
 use caspaxos::repair::readiness::ReachRequest;
+use caspaxos::repair::retirement::Space;
 use caspaxos::{
     AcceptorId, Call, Configuration, Effect, Epoch, Event, Membership, ObserverSettings, Proposer,
     Reply, Settings, Token,
@@ -91,6 +94,10 @@ struct World {
     initial: Configuration,
     /// Whether the nodes run their [`tasks`].
     has_tasks: bool,
+    /// Whether each node collects garbage, and not only the first.
+    collects_everywhere: bool,
+    /// Values that no client changes any more. A quorum must hold each when a store is wiped.
+    final_values: BTreeMap<&'static str, Bytes>,
     volumes: Vec<Volume>,
     processes: Vec<Option<Process>>,
     /// The faulty links, by caller and callee.
@@ -128,6 +135,8 @@ impl World {
             queue: BTreeMap::new(),
             initial: Configuration::uniform(Epoch::FOUNDING, &names, quorum, quorum),
             has_tasks: false,
+            collects_everywhere: false,
+            final_values: BTreeMap::new(),
             volumes: (0..nodes).map(|_| Volume::default()).collect(),
             processes: (0..nodes).map(|_| None).collect(),
             links: BTreeMap::new(),
@@ -284,6 +293,13 @@ impl World {
             && (self.volumes[node].is_being_scrubbed || self.volumes[node].is_corrupt)
         {
             status.known.insert(SUSPECT.into(), Default::default());
+        }
+        match &mut reply {
+            Some(Reply::Status(status)) if self.volumes[node].is_crowded => {
+                status.note_space(Space { limit_bytes: 0, tombstone_bytes: 1, free_bytes: 0 });
+            }
+            Some(Reply::Wiped) => self.check_wipe(),
+            _ => {}
         }
         reply
     }

@@ -20,6 +20,7 @@ use super::{Happening, Process, SECOND, Volume, World, key, name, node_of};
 
 /// The key in the tokens of the calls that tasks make.
 pub const INQUIRY: &str = "inquiry";
+pub const ABSENCE_TIMEOUT: Duration = Duration::from_secs(15);
 const SURVEY_TIMEOUT: Duration = SECOND;
 const REACH_TIMEOUT: Duration = Duration::from_secs(4);
 
@@ -66,7 +67,7 @@ pub struct Tasks {
 impl Tasks {
     pub fn new() -> Tasks {
         Tasks {
-            repairer: Repairer::default(),
+            repairer: Repairer::new(ABSENCE_TIMEOUT),
             has_finished: false,
             surveys: BTreeMap::new(),
             rescan: None,
@@ -163,7 +164,8 @@ impl World {
             Purpose::Repair => {
                 self.plan_task(node, Task::Repair);
                 let serves = |id| statuses.get(id).is_some_and(|it| it.is_confirmed);
-                if node == 0 && configuration.acceptors().all(serves) {
+                if (node == 0 || self.collects_everywhere) && configuration.acceptors().all(serves)
+                {
                     self.collect(node);
                 }
                 self.repair(node, &configuration, statuses);
@@ -185,8 +187,9 @@ impl World {
             }
         }
         let lacks_self_repair = self.volumes[node].accepts_torn_tail;
+        let time = self.now;
         let next = match lacks_self_repair {
-            false => self.process(node).tasks.repairer.next(cluster, now, statuses),
+            false => self.process(node).tasks.repairer.next(time, cluster, now, statuses),
             true if self.process(node).tasks.has_finished => Next::Nothing,
             true => finish_without_self_repair(cluster, now, statuses).unwrap_or_else(|| {
                 self.process(node).tasks.has_finished = true;
@@ -224,7 +227,10 @@ impl World {
         if !step.is_rescanned {
             return self.reconfigure(node, step);
         }
-        let keys = KEYS.into_iter().chain([COUNTER]);
+        let listed = self.process(node).proposer.configuration().prepare.acceptors.clone();
+        let mut keys = Vec::from_iter(KEYS.into_iter().chain([COUNTER]));
+        keys.retain(|name| listed.iter().any(|id| self.may_list(node_of(id), name)));
+        let keys = keys.into_iter();
         let mut commands = BTreeSet::from_iter(
             keys.map(|it| self.propose(node, it, rewrite(), Lifetime::Permanent)),
         );

@@ -14,7 +14,7 @@ const LIMIT: Duration = Duration::from_secs(40);
 
 impl World {
     /// Stops a node in the middle of a write that it has not acknowledged, and starts it again.
-    fn interrupt(&mut self, node: usize) {
+    pub(super) fn interrupt(&mut self, node: usize) {
         self.stop(node);
         self.volumes[node].tear();
         self.start(node);

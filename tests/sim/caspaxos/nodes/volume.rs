@@ -25,6 +25,8 @@ pub struct Volume {
     pub has_large_segments: bool,
     /// Whether an operator has turned the node's self-repair off, so that a torn store serves.
     pub accepts_torn_tail: bool,
+    /// Whether tombstones threaten the node's memory.
+    pub is_crowded: bool,
     pub is_being_scrubbed: bool,
     /// Whether a scrub has found corruption.
     pub is_corrupt: bool,

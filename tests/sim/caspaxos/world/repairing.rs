@@ -1,17 +1,21 @@
 //! Acceptors are corrupted, wiped and rolled back, and the operator does only what a node with
 //! self-repair does about that.
 
+use std::time::Duration;
+
+use caspaxos::repair::retirement::Space;
 use caspaxos::repair::{Next, Repairer, Statuses};
 use caspaxos::{Configuration, ConfigurationStep, Epoch, Reply, Request, StoreVersion};
 use rand::RngExt;
 use rand::seq::IteratorRandom;
 
 use super::super::acceptor::IdleDisk;
+use super::super::flaw::Flaw;
 use super::{Happening, World};
 
 #[derive(Default)]
 pub struct Repairing {
-    repairer: Repairer,
+    repairer: Option<Repairer>,
     is_founded: bool,
     /// Acceptors that have not been seen whole since their damage.
     damaged: Vec<usize>,
@@ -145,7 +149,15 @@ impl World {
                 self.give(proposer, self.proposers[proposer].life, event)?;
             }
         }
-        match self.repairing.repairer.next(cluster, &now, statuses) {
+        // Now and then, an acceptor that has missed a single poll is retired. Safety must not
+        // depend on the timeout.
+        let may_retire = self.flaw == Flaw::None && self.repairing.damaged.is_empty();
+        if may_retire && !self.is_settling && self.now.is_multiple_of(8) {
+            let space = Space { limit_bytes: 0, tombstone_bytes: 1, free_bytes: 0 };
+            statuses.values_mut().for_each(|status| status.note_space(space));
+        }
+        let repairer = self.repairing.repairer.get_or_insert_with(|| Repairer::new(Duration::ZERO));
+        match repairer.next(Duration::ZERO, cluster, &now, statuses) {
             Next::Wipe(_) if self.repairing.has_lost_majority && now.repairing().is_none() => {
                 return Err("a store is discarded while no majority is intact".into());
             }

@@ -32,6 +32,8 @@ pub struct Lists {
     pub accept: Quorum,
     /// Whether values may be held by quorums of an earlier configuration only.
     pub rescan_needed: bool,
+    /// The acceptor under repair, which belongs to the cluster even while it is in neither list.
+    pub repairing: Option<AcceptorId>,
 }
 
 impl Lists {
@@ -139,6 +141,9 @@ pub fn majority(count: usize) -> usize {
 
 /// Returns the next action of an operation.
 pub fn next(lists: &Lists, operation: &Operation) -> Result<Next, PlanError> {
+    if let Some(step) = operation.abandon_repair(lists) {
+        return Ok(if lists.rescan_needed { Next::Rescan } else { Next::Step(step) });
+    }
     let shape = Shape::of(lists)?;
     let wanted = operation.decide(&shape)?;
     if lists.rescan_needed {
@@ -223,6 +228,17 @@ impl Operation {
             Operation::Grow(new) | Operation::Replace { new, .. } => Some(new),
             Operation::Shrink(_) => None,
         }
+    }
+
+    /// The step that ends the repair of the acceptor to remove, if that has left the lists already.
+    fn abandon_repair(&self, lists: &Lists) -> Option<NextLists> {
+        let (Operation::Shrink(old) | Operation::Replace { old, .. }) = self else { return None };
+        lists.repairing.as_ref().filter(|target| *target == old && !lists.has(old))?;
+        let others = &lists.prepare.acceptors;
+        Some(match self.newcomer().filter(|new| !lists.has(new)) {
+            Some(new) => Shape::Settled(others).step(Wanted::With(new.clone())),
+            None => both(others),
+        })
     }
 
     /// The acceptor to add or remove next, or `None` if the lists are already as requested.

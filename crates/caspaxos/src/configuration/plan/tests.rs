@@ -19,6 +19,7 @@ fn lists(configuration: &Configuration) -> Lists {
         prepare: configuration.prepare.clone(),
         accept: configuration.accept.clone(),
         rescan_needed: !configuration.held.is_empty(),
+        repairing: configuration.repairing().map(|target| target.id),
     }
 }
 
@@ -35,6 +36,7 @@ fn make(configuration: &Configuration, next: Next) -> Configuration {
     let from = configuration.epoch;
     let step =
         ConfigurationStep { from, prepare, accept, addresses: BTreeMap::new(), is_rescanned };
+    let step = if is_rescanned { step } else { step.ending_repair() };
     configuration.after(step).unwrap_or_else(|error| panic!("{configuration:?}: {error}"))
 }
 
@@ -159,5 +161,19 @@ fn what_is_unsafe_or_makes_no_sense_is_refused() {
     assert_matches!(refused, PlanError::UnknownShape { .. });
     for operation in [Operation::Grow(id(1)), Operation::Shrink(id(9)), replace(9, 1)] {
         assert_eq!(next(&lists(&settled(3)), &operation), Ok(Next::Done), "{operation:?}");
+    }
+}
+
+#[test]
+fn an_acceptor_that_a_repair_has_taken_out_can_be_removed_or_replaced() {
+    for count in 3..=MAX_ACCEPTORS {
+        let whole = settled(count);
+        let out = whole.after(crate::repair::leave(&whole, &id(1))).unwrap();
+        let replace = Operation::Replace { old: id(1), new: id(9) };
+        for (operation, size) in [(Operation::Shrink(id(1)), count - 1), (replace, count)] {
+            let end = way(out.clone(), &operation).pop().unwrap();
+            assert!(end.is_settled() && end.repairing().is_none() && !end.has(&id(1)), "{end:?}");
+            assert_eq!((end.acceptors().count(), end.accept.size), (size, majority(size)));
+        }
     }
 }

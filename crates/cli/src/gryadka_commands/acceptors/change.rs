@@ -125,10 +125,10 @@ impl AcceptorControl {
     ) -> Result<bool, ControlError> {
         let survey = Survey::agreed(&self.cluster).await?;
         self.warn_down(&survey, warned);
-        let lists = survey.newest().expect("one answered");
-        let next = plan::next(lists, operation)?;
         let up: Vec<usize> = survey.up().map(|(index, _)| index).collect();
-        let proposer = &self.proposers()[up[attempt % up.len()]];
+        let (chosen, lists) = survey.up().nth(attempt % up.len()).expect("it is in range");
+        let proposer = &self.proposers()[chosen];
+        let next = plan::next(lists, operation)?;
         match next {
             Next::Done => {
                 if let Operation::Grow(id) = operation {
@@ -267,6 +267,8 @@ impl AcceptorControl {
             "prepare": quorum(&step.prepare),
             "accept": quorum(&step.accept),
             "rescanned": is_rescanned,
+            // An operator's step overrides a repair, unless it only records a rescan.
+            "endsRepair": !is_rescanned,
         });
         let answer = proposer.admin.post("/configuration", &body, Self::STEP_TIMEOUT).await;
         let answer = answer.map_err(final_if_denied)?;

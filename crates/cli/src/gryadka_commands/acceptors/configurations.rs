@@ -30,6 +30,7 @@ struct RawLists {
     prepare: RawQuorum,
     accept: RawQuorum,
     rescan_needed: bool,
+    repairing: Option<AcceptorId>,
 }
 
 #[derive(Deserialize)]
@@ -55,6 +56,7 @@ pub fn parse(answer: &Value) -> Option<Lists> {
         prepare: quorum(raw.prepare),
         accept: quorum(raw.accept),
         rescan_needed: raw.rescan_needed,
+        repairing: raw.repairing,
     })
 }
 

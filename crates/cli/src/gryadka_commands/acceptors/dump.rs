@@ -90,7 +90,7 @@ impl AcceptorControl {
             let name = proposer.name.clone();
             table.push(match answer {
                 Err(why) => vec![name, "-".into(), format!("down: {why}")],
-                Ok((Lists { epoch, accept, prepare, rescan_needed }, _)) => vec![
+                Ok((Lists { epoch, accept, prepare, rescan_needed, .. }, _)) => vec![
                     name,
                     epoch.0.to_string(),
                     format!("{} of {}", accept.size, listed(&accept.acceptors)),

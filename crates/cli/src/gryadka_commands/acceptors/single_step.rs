@@ -46,7 +46,8 @@ pub fn describe(lists: &Lists, step: &NextLists) -> String {
     let parts =
         [("accept", &lists.accept, &step.accept), ("prepare", &lists.prepare, &step.prepare)];
     let parts = parts.iter().filter_map(|(name, old, new)| describe_list(name, old, new));
-    parts.collect::<Vec<_>>().join("; ")
+    let abandoned = lists.repairing.iter().map(|id| format!("the repair of {id} ends"));
+    parts.chain(abandoned).collect::<Vec<_>>().join("; ")
 }
 
 fn describe_list(name: &str, old: &Quorum, new: &Quorum) -> Option<String> {
@@ -84,6 +85,7 @@ mod tests {
             prepare: quorum("a b c", 2),
             accept: quorum("a b c", 2),
             rescan_needed: false,
+            repairing: None,
         };
         for (single, size, prepare, accept, words) in [
             (SingleStep::AddAccept, 3, "a b c", "a b c d", "accept list + d, quorum 2 -> 3 of 4"),
