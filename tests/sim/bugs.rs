@@ -49,6 +49,10 @@ bugs! {
     /// Against rule 8: a command is applied again though an earlier attempt
     /// of it may have taken effect.
     ReappliesUnknown,
+    /// A proposer in a key's line waits for later tickets too, so rivals wait for each other.
+    WaitsForLaterTickets,
+    /// The promise that a rival's accept carries counts as a ticket, although it may never be used.
+    WaitsForCachedPromise,
     /// Cached promises survive a change of the configuration.
     CachedPromiseSurvivesConfiguration,
     /// Garbage collection removes registers without first fencing off older requests.

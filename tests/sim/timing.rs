@@ -2,6 +2,7 @@
 //! who works on the same keys gets its turn, and an outage leaves nothing behind.
 
 mod large_values;
+mod regions;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -34,7 +35,13 @@ struct Times {
 enum Happening {
     At(Event),
     Timed(Event, Lifetime),
-    Request { acceptor: usize, token: Token, call: Call },
+    Request {
+        acceptor: usize,
+        token: Token,
+        call: Call,
+    },
+    /// Only makes the time pass.
+    Nothing,
 }
 
 /// What a client was answered, and when.
@@ -62,6 +69,12 @@ struct World {
     wires: large_values::Wires,
     /// Whether proposers hear what others ask of the acceptor on their node.
     overhears: bool,
+    /// The round trips between the nodes, which add to `times`. It is empty on one site.
+    round_trips_ms: Vec<Vec<u64>>,
+    /// A proposer that handles no more events.
+    stopped: Option<usize>,
+    /// A proposer whose calls to other nodes are served, but time out.
+    loses_replies: Option<usize>,
 }
 
 impl World {
@@ -91,6 +104,9 @@ impl World {
             answers: VecDeque::new(),
             wires: large_values::Wires::default(),
             overhears: true,
+            round_trips_ms: Vec::new(),
+            stopped: None,
+            loses_replies: None,
         }
     }
 
@@ -111,6 +127,17 @@ impl World {
         Event::Submitted { id, key, submission: command.into(), deadline: at + CLIENTS_WAIT }
     }
 
+    /// Crashes a node. The messages that it has sent still arrive.
+    fn stop(&mut self, node: usize, now: Duration) {
+        self.stopped = Some(node);
+        self.silent.push((node, now..Duration::MAX));
+    }
+
+    fn run_until(&mut self, end: Duration) {
+        self.schedule(end, 0, Happening::Nothing);
+        while self.step().is_some_and(|now| now < end) {}
+    }
+
     /// Goes on until a client is answered.
     fn next_answer(&mut self) -> Option<TimedAnswer> {
         while self.answers.is_empty() {
@@ -123,6 +150,8 @@ impl World {
     fn step(&mut self) -> Option<Duration> {
         let ((now, _), (proposer, happening)) = self.queue.pop_first()?;
         match happening {
+            Happening::Nothing => {}
+            Happening::At(_) | Happening::Timed(..) if self.stopped == Some(proposer) => {}
             Happening::At(event) => {
                 if let Event::TimerFired { token } = &event {
                     let busy = self.wires.transferring(now, proposer);
@@ -146,7 +175,9 @@ impl World {
                 let Ok(served) = store.serve(&call);
                 let bytes = served.reply.size_bytes();
                 let at = self.wires.carry(now + after, proposer, [acceptor, proposer], bytes);
-                let reply = Some(served.reply);
+                let is_lost = self.loses_replies == Some(proposer) && acceptor != proposer;
+                let at = if is_lost { at + Duration::from_secs(1) } else { at };
+                let reply = Some(served.reply).filter(|_| !is_lost);
                 let event = Event::Replied { token, from: from.clone(), reply };
                 self.schedule(at, proposer, Happening::At(event));
             }
@@ -159,7 +190,8 @@ impl World {
         let Some((key, by)) = call.request.promise().filter(|_| requester != acceptor) else {
             return;
         };
-        if let Some(neighbour) = self.proposers.get_mut(acceptor).filter(|_| self.overhears) {
+        let overhears = self.overhears && self.stopped != Some(acceptor);
+        if let Some(neighbour) = self.proposers.get_mut(acceptor).filter(|_| overhears) {
             let bytes = match &call.request {
                 Request::Register(_, RegisterRequest::Accept { value, .. }) => {
                     Some(value.size_bytes())
@@ -183,7 +215,11 @@ impl World {
 
     fn way(&mut self, proposer: usize, acceptor: usize) -> Duration {
         let Times { near, far, .. } = self.times.clone();
-        self.draw(if proposer == acceptor { near } else { far })
+        let on_site = self.draw(if proposer == acceptor { near } else { far });
+        match self.round_trips_ms.get(proposer).filter(|_| proposer != acceptor) {
+            Some(row) => on_site + self.draw(500 * row[acceptor]..510 * row[acceptor]),
+            None => on_site,
+        }
     }
 
     fn perform(&mut self, now: Duration, proposer: usize, effect: Effect) {
@@ -234,7 +270,9 @@ fn assert_all_are_served(nodes: usize, keys: u32, clients: usize, times: Times, 
         let pause = world.draw(world.times.serving.clone());
         ask(&mut world, answer.at + pause, answer.proposer);
     }
-    println!("{name}");
+    let phases: u64 = world.proposers.iter().map(|it| it.load().counts.phases).sum();
+    let done: usize = waits.iter().map(Vec::len).sum();
+    println!("{name}\n  {done} done, in {:.3} phases each", phases as f64 / done as f64);
     for (proposer, waits) in (1..).zip(&mut waits) {
         waits.sort_unstable();
         let (count, at) = (waits.len(), |part: f64| waits[(waits.len() as f64 * part) as usize]);
@@ -255,6 +293,11 @@ fn proposers_on_one_machine_get_their_turns() {
 #[test]
 fn proposers_that_share_one_key_get_their_turns() {
     assert_all_are_served(3, 1, 4, ONE_MACHINE, Duration::from_millis(150));
+}
+
+#[test]
+fn proposers_on_separate_keys_do_not_wait() {
+    assert_all_are_served(3, 100_000, 2, ONE_MACHINE, Duration::from_millis(30));
 }
 
 #[test]
@@ -284,6 +327,8 @@ fn increments_through(proposers: usize) -> (World, u64) {
 #[test]
 fn proposers_on_a_hot_key_win_most_of_their_rounds() {
     let ((_, alone), (world, together)) = (increments_through(1), increments_through(3));
+    let phases: u64 = world.proposers.iter().map(|it| it.load().counts.phases).sum();
+    println!("{alone} through one proposer, {together} through three in {phases} phases");
     for counts in world.proposers.iter().map(|proposer| proposer.load().counts) {
         assert!(counts.accepts > 3 * counts.given_up, "{counts:?}");
     }

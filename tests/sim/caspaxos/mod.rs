@@ -59,6 +59,8 @@ fn every_seed_is_linearizable_and_goes_on_after_faults() {
         ("rounds of one trip", seen.rounds_of_one_trip),
         ("rounds of two trips", seen.rounds_of_two_trips),
         ("ballots that neighbours were told of", seen.preemptions_told),
+        ("tickets that rivals overheard", seen.tickets_heard),
+        ("turns that were handed over", seen.turns_handed_over),
         ("reads without a write", seen.reads_without_write),
         ("attempts settled as included", seen.settled_as_included),
         ("attempts settled as excluded", seen.settled_as_excluded),

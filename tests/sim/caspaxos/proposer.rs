@@ -136,6 +136,10 @@ impl SimProposer {
         }
         let now = self.local_time(now);
         let is_ahead = matches!(event, Event::WriteExpected(_));
+        let ticket = match &event {
+            Event::Preempted { by, .. } if by.incarnation == Ballot::ZERO.incarnation => Some(*by),
+            _ => None,
+        };
         match (event, function, lifetime.or(run.map(|_| Lifetime::Permanent))) {
             (Event::Submitted { id, key, deadline, .. }, Some(function), _) => {
                 self.proposer.submit_function(now, id, key, function, deadline, &mut effects);
@@ -147,6 +151,9 @@ impl SimProposer {
         }
         let sends = || effects.iter().any(|effect| matches!(effect, Effect::Send { .. }));
         statistics.prepares_ahead += u64::from(is_ahead && sends());
+        statistics.tickets_heard += u64::from(ticket.is_some_and(|it| it.counter > 0));
+        let sets_timer = effects.iter().any(|effect| matches!(effect, Effect::SetTimer { .. }));
+        statistics.turns_handed_over += u64::from(ticket.is_some() && sets_timer);
         for effect in &effects {
             if let Effect::Seeks(told) | Effect::Configured(told) = effect {
                 self.reached.extend(told.acceptors().cloned());

@@ -17,6 +17,10 @@ seeds::statistics! {
     rounds_of_two_trips,
     /// Ballots that the proposer beside an acceptor was told of.
     preemptions_told,
+    /// Tickets for a turn on a key that a rival overheard.
+    tickets_heard,
+    /// Pauses that ended because a rival returned its ticket.
+    turns_handed_over,
     /// Reads answered without a write.
     reads_without_write,
     /// Rounds in which an earlier attempt was found to have taken effect.

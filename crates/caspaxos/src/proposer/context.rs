@@ -9,6 +9,7 @@ use rand::rngs::SmallRng;
 
 use super::round::contention::Contention;
 use super::round::large_keys::LargeKeys;
+use super::round::line::Lines;
 use super::settings::{Counts, Settings};
 use crate::ballot::Ballot;
 use crate::configuration::age::Age;
@@ -83,6 +84,9 @@ pub struct Context {
     pub cached: Cache<CachedPromise>,
     pub contests: Cache<Contention>,
     pub large_keys: LargeKeys,
+    pub lines: Lines,
+    /// Whether the proposer has ever overheard a rival, which takes an acceptor on its node.
+    pub hears_rivals: bool,
     /// The last round number that was assigned.
     pub rounds: u64,
     /// Metrics only: no decision depends on them.
@@ -93,6 +97,8 @@ pub struct Context {
     pub fastest_round_trip: Option<Duration>,
     /// The acceptors with an outstanding request, and since when.
     pub awaited: Vec<(AcceptorId, Instant)>,
+    /// The acceptors whose latest call ended without a reply.
+    pub unreachable: Vec<AcceptorId>,
     /// The acceptors that rejected the last change for lack of space.
     pub full: Vec<AcceptorId>,
     pub settings: Settings,
@@ -159,6 +165,11 @@ impl Context {
         let (full, Configuration { prepare, accept, .. }) = (&self.full[..], &self.configuration);
         let is_missed = |quorum: &Quorum| quorum.is_out_of_reach_without(full);
         (!full.is_empty() && (is_missed(prepare) || is_missed(accept))).then_some(full)
+    }
+
+    /// Whether too many acceptors are unreachable for a prepare to succeed.
+    pub(crate) fn is_cut_off(&self) -> bool {
+        self.configuration.prepare.is_out_of_reach_without(&self.unreachable)
     }
 
     /// Whether a command expires an overdue key on access. During a restore or on full disks

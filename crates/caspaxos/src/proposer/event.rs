@@ -68,8 +68,8 @@ pub enum Event {
     /// It is time to advance the generations of the acceptors' stores, so that stale copies can be
     /// detected. Send this about once a second.
     MarkDue,
-    /// Another proposer has asked a nearby acceptor to promise a ballot. This event is optional:
-    /// it only saves a round trip.
+    /// Another proposer has asked a nearby acceptor to promise a ballot. This event is optional.
+    /// It saves a round trip, and lets distant proposers take turns on the key.
     Preempted {
         /// The key that the other proposer is writing.
         key: Key,

@@ -12,8 +12,9 @@
 //! refused, or too late: BackingOff ─▶ starts again
 //! ```
 //!
-//! Proposers that keep writing one key take turns (`round/fairness.rs`). If its value is large and
-//! slow to send, they let each other finish (`round/yielding.rs`).
+//! Proposers that keep writing one key let each other write for a while (`round/fairness.rs`). One
+//! that still loses, as a distant proposer does, takes a ticket for a turn (`round/turns.rs`). If
+//! the value is large and slow to send, they let each other finish (`round/yielding.rs`).
 //!
 //! Safety rests on the acceptor's step and on three rules here. A ballot is used for only one
 //! value: the counter never decreases, and a cached ballot leaves the cache before it is used
@@ -138,11 +139,14 @@ impl Proposer {
             cached: Cache::new(settings.cached_bytes),
             contests: Cache::new(round::contention::CONTESTS_BYTES),
             large_keys: round::large_keys::LargeKeys::new(),
+            lines: round::line::Lines::new(),
+            hears_rivals: false,
             rounds: 0,
             counts: Counts::default(),
             round_trip: settings.round_trip,
             fastest_round_trip: None,
             awaited: Vec::new(),
+            unreachable: Vec::new(),
             full: Vec::new(),
             settings,
             random,
@@ -278,10 +282,7 @@ impl Proposer {
             Event::TurnedAway { by, reply } => drop(self.learn(&by, &reply)),
             Event::FenceLearned(fence) => drop(self.follow(&fence)),
             Event::MarkDue => self.context.mark(),
-            Event::Preempted { key, by } => {
-                self.observer.iter_mut().for_each(|it| it.on_preempted(&key, &self.context));
-                self.context.on_preempted(key, by);
-            }
+            Event::Preempted { key, by } => self.on_rival_ballot(key, by),
             Event::Reconfigure { id, step, deadline } => self.reconfigure(id, step, deadline),
             Event::TimerFired { token } => match self.task_of(&token) {
                 Some(task) => self.on_task_timer(task, &token),
@@ -302,8 +303,9 @@ impl Proposer {
         }
         self.context.large_keys.note_value(&key, pending.size_bytes());
         work.waiting.push(pending);
-        if matches!(work.phase, Phase::Idle) {
-            Round { key: &key, work, context: &mut self.context }.begin();
+        let mut round = Round { key: &key, work, context: &mut self.context };
+        if matches!(round.work.phase, Phase::Idle) || round.must_leave_line() {
+            round.begin();
             let is_idle = matches!(work.phase, Phase::Idle);
             self.after_work(&key, is_idle);
         }
@@ -327,8 +329,8 @@ impl Proposer {
     }
 
     fn after_work(&mut self, key: &Key, is_idle: bool) {
-        if is_idle {
-            self.works.remove(key);
+        if is_idle && let Some(mut work) = self.works.remove(key) {
+            Round { key, work: &mut work, context: &mut self.context }.return_ticket();
         }
         // Compute the remaining TTLs now, before the observer drops the timers of replaced leases.
         while let Some((id, mut leases)) = self.context.answered_leases.pop() {

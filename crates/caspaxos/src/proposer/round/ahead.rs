@@ -30,6 +30,7 @@ impl Proposer {
             // A reply has the key's stored value, whose size is not known before.
             && context.large_keys.is_empty()
             && !context.is_contested(&key)
+            && context.lines.tickets(&key, context.now).is_empty()
         {
             Round { key: &key, work: works.entry(key.clone()).or_default(), context }.prepare();
         }

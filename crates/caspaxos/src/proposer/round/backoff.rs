@@ -77,6 +77,9 @@ impl Round<'_> {
             true => drawn = self.context.settings.longest_backoff / 4,
             false => self.work.failures += 1,
         }
+        if self.retries_in_line() {
+            return self.begin_change();
+        }
         // The rival that invalidated the cached promise may be long gone, so skip the back-off.
         if self.work.is_on_cached_promise && self.work.is_contended {
             return match self.wait_for_turn() {
@@ -104,12 +107,16 @@ impl Context {
         const FAR: Duration = Duration::from_millis(100);
         /// TCP sends about this much in its first round trip, and doubles that in each later one.
         const FIRST_WINDOW_BYTES: usize = 8 << 10;
-        let distance = self.round_trip.max(self.fastest_round_trip.unwrap_or_default());
-        let distance = if distance < FAR { Duration::ZERO } else { distance };
+        let distance = if self.distance() < FAR { Duration::ZERO } else { self.distance() };
         let slow_start = distance * (1 + value_bytes / FIRST_WINDOW_BYTES).ilog2();
         self.settings.round_timeout.max(2 * distance) * (1 << timeouts.min(2))
             + self.settings.time_per_byte * value_bytes as u32
             + slow_start
+    }
+
+    /// The round trip to a quorum. Unlike the smoothed estimate, it is right after one sample.
+    pub(crate) fn distance(&self) -> Duration {
+        self.round_trip.max(self.fastest_round_trip.unwrap_or_default())
     }
 
     /// Records a round-trip sample. The acceptor that completed the quorum was asked at `asked_at`.

@@ -1,10 +1,11 @@
-//! Taking turns on a key that several proposers write continuously.
+//! Sharing a key that several nearby proposers write continuously.
 //!
 //! A prepare destroys the round of whoever holds the key, so proposers that all retry promptly
 //! mostly undo each other's work. Once that has happened, a proposer listens before it prepares,
 //! as in carrier-sense networks: while it hears a rival at its local acceptor, it waits, up to a
 //! limit. The holder meanwhile commits in one round trip each, and the commands that wait share
-//! the next round. None of this affects safety.
+//! the next round. This serves proposers on one site; distant ones need tickets (`turns.rs`). None
+//! of this affects safety.
 
 use std::time::Duration;
 
@@ -65,6 +66,7 @@ impl Round<'_> {
         let (now, quiet) = (context.now, context.round_trip * QUIET_ROUND_TRIPS);
         if now >= heard_at + quiet
             || quiet > MAX_MEAN_WAIT
+            || work.turn.ticket.is_some()
             || context.cached.contains(key)
             || work.waiting.has_urgent()
         {

@@ -11,11 +11,13 @@ pub mod ballot_floor;
 pub(crate) mod contention;
 mod fairness;
 pub(crate) mod large_keys;
+pub(crate) mod line;
 pub(crate) mod queue;
 mod reading;
 pub(crate) mod state;
 mod thrifty;
 mod timeout_extension;
+mod turns;
 mod yielding;
 
 use std::time::Duration;
@@ -23,7 +25,7 @@ use std::time::Duration;
 use identity::is_planted;
 use kv::Key;
 use queue::Proposal;
-use state::{Phase, ReadState, Work, note};
+use state::{Phase, ReadState, Turn, Work, note};
 use thrifty::Recipients;
 
 use super::context::{CachedPromise, Context};
@@ -48,6 +50,7 @@ pub struct Round<'a> {
 impl Round<'_> {
     /// Starts the next round, or ends the work when nothing waits.
     pub(crate) fn begin(&mut self) {
+        self.work.turn.wanted_since.get_or_insert(self.context.now);
         let is_full = self.context.full_quorum().is_some();
         if is_full {
             self.work.waiting.refuse_changes(self.context);
@@ -91,6 +94,9 @@ impl Round<'_> {
     }
 
     pub(super) fn begin_change(&mut self) {
+        if self.wait_in_line() {
+            return;
+        }
         let cached = self.context.cached.take(self.key);
         if is_planted!(CachedPromiseSurvivesTimeout)
             && let Some(cached) = &cached
@@ -137,6 +143,7 @@ impl Round<'_> {
         let accepted = Vec::new();
         self.work.phase = Phase::Accepting { next, value: value.clone(), accepted, outcomes };
         self.start(RegisterRequest::Accept { ballot, value, next });
+        self.return_ticket();
     }
 
     /// Sends a phase's request. Reads and prepares may go to a quorum only; accepts go to all.
@@ -146,8 +153,9 @@ impl Round<'_> {
         let is_read = matches!(request, RegisterRequest::Read);
         context.has_written |= accepts;
         // On a contested or slow key, ask all acceptors, so that rivals overhear the round.
-        let asks_all =
-            context.is_contested(key) || (!is_read && context.large_keys.slow(key).is_some());
+        let asks_all = context.is_contested(key)
+            || work.turn.ticket.is_some()
+            || (!is_read && context.large_keys.slow(key).is_some());
         let Recipients { asked, left_out } = context.ask_first(accepts, asks_all);
         // Size the timeout by the value. A prepare's reply is not known yet, so use the size of the
         // waiting commands: the old value is usually as large, and queues behind similar replies.
@@ -334,6 +342,8 @@ impl Round<'_> {
         (self.work.failures, self.work.timeouts, self.work.turn_at) = (0, 0, None);
         self.work.prolonged_since = None;
         self.work.yielding_since = None;
+        self.return_ticket();
+        self.work.turn = Turn::default();
         self.begin();
     }
 

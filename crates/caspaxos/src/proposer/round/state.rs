@@ -64,6 +64,7 @@ pub struct Work {
     pub is_contended: bool,
     /// When the proposer will prepare even if a rival is still writing the key (`fairness.rs`).
     pub turn_at: Option<Instant>,
+    pub turn: Turn,
     /// When the proposer began [waiting](super::yielding) for a rival's large value to arrive.
     pub yielding_since: Option<Instant>,
     /// Whether an acceptor rejected this round because it may be running on a stale copy.
@@ -98,6 +99,18 @@ impl Work {
     pub(crate) fn is_thrifty(&self) -> bool {
         !self.left_out.is_empty() && self.asked_rest_at.is_none()
     }
+}
+
+/// A proposer's claim to its next [turn](super::turns) on a key.
+#[derive(Clone, Debug, Default)]
+pub struct Turn {
+    /// When the proposer began trying to complete a round.
+    pub wanted_since: Option<Instant>,
+    /// The number of its ticket.
+    pub ticket: Option<u64>,
+    /// Whether the rivals know the ticket. After an accept, it is kept only in case that fails.
+    pub is_announced: bool,
+    pub lost_rounds: u32,
 }
 
 /// The state of a read: the newest record found, and the acceptors that reported it.

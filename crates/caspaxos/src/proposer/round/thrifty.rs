@@ -32,7 +32,9 @@ impl Context {
     /// Records that an acceptor has replied, or that no reply will come.
     pub(crate) fn note_answer(&mut self, from: &AcceptorId, has_come: bool) {
         self.awaited.retain(|(id, _)| id != from);
+        self.unreachable.retain(|id| id != from);
         if !has_come {
+            self.unreachable.push(from.clone());
             self.awaited.push((from.clone(), self.now.saturating_sub(AVOIDED_FOR / 2)));
         }
     }

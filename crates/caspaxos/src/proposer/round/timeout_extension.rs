@@ -15,6 +15,8 @@ use crate::proposer::event::{Instant, Token};
 
 /// A key's deadlines are extended for at most this long without a successful round.
 const MAX_PROLONGATION: Duration = Duration::from_secs(60);
+/// The same for a wait in line. Seven nodes that are 500 ms apart need about 6 s for a turn each.
+const MAX_TIME_IN_LINE: Duration = Duration::from_secs(10);
 /// Once a transfer has ended, the commands' deadlines allow for this many more round timeouts.
 const PHASES: u32 = 3;
 /// How long a read waits, per byte of the value, for a reply that would save it from rewriting the
@@ -68,6 +70,15 @@ impl Round<'_> {
         {
             let bytes = reading.version.record.size_bytes() as u32;
             *deadline = until.min(work.began_at + READ_TIME_PER_BYTE * bytes).max(*deadline);
+        }
+    }
+
+    /// Keeps the commands from timing out in a [line](super::turns) of distant rivals. A deadline
+    /// that fell into their own turn would leave their outcome unknown.
+    pub(super) fn allow_for_the_line(&mut self) {
+        let Round { work, context, .. } = self;
+        if work.turn.wanted_since.is_some_and(|since| context.now <= since + MAX_TIME_IN_LINE) {
+            work.waiting.postpone_deadlines(context.now + PHASES * context.round_timeout(0, 0));
         }
     }
 

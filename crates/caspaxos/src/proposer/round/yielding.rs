@@ -12,6 +12,7 @@
 
 use std::time::Duration;
 
+use identity::is_planted;
 use kv::Key;
 use rand::RngExt;
 
@@ -69,6 +70,9 @@ impl Proposer {
                 }
             } else {
                 large_keys.update(&key, |it| it.note_rival(now, by));
+            }
+            if is_planted!(WaitsForCachedPromise) && value_bytes.is_some() {
+                proposer.context.lines.note(&key, by, now + Duration::from_secs(1));
             }
             proposer.take(Event::Preempted { key, by });
         });

@@ -81,6 +81,16 @@ impl CommandQueue {
         })
     }
 
+    /// Whether a command renews a TTL, expires the key or decides a reconfiguration. Unlike
+    /// `has_urgent`, it leaves out the reads for watches, which never cease on a hot key.
+    pub(crate) fn cannot_wait(&self) -> bool {
+        self.commands.iter().any(|pending| {
+            matches!(pending.requester, Requester::Reconfiguration)
+                || matches!(pending.intent, Intent::Expire(_))
+                || pending.lifetime().is_refresh()
+        })
+    }
+
     /// The time until the earliest deadline of an unanswered command, if there is one.
     pub(crate) fn until_first_deadline(&self, now: Instant) -> Option<Duration> {
         let deadlines = self.commands.iter().filter(|pending| !pending.is_answered);
