@@ -247,8 +247,8 @@ campaign_leases() {
 #   bin/campaign links --scenes [NAME...]
 #
 # A round's number is its seed, and odd rounds use IPv6 and TLS. The scenes measure fixed set-ups:
-# reads, large-values, narrow, rivals, standby, handshakes and proxies. Our checker and Porcupine both
-# judge each history. It needs /dev/net/tun and Go 1.27.
+# reads, large-values, narrow, rivals, regions, standby, handshakes and proxies. Our checker and Porcupine
+# both judge each history. It needs /dev/net/tun and Go 1.27.
 #
 # Values have up to 1 MiB. Every member must catch up, and CASPaxos's longest catch-up should be within
 # twice Raft's.

@@ -1,6 +1,7 @@
 """Measurements on fixed links."""
 
 import asyncio
+import itertools
 import re
 import statistics
 import subprocess
@@ -19,6 +20,8 @@ from links.wan_cluster import VOTERS, Failed, WanCluster
 
 STANDBY = 3
 MEGABYTE = "v" * 1_000_000
+# The round trips between the three regions of the CASPaxos paper, in seconds.
+PAPER_ROUND_TRIPS = {(0, 1): 0.022, (0, 2): 0.170, (1, 2): 0.190}
 # The results of `rivals` by kind. etcd runs first, and sets the goal.
 RIVAL_SECONDS: dict[str, float] = {}
 
@@ -122,6 +125,38 @@ def rivals(kind: str, directory: Path) -> None:
         limit = goal(kind, 3 * RIVAL_SECONDS["etcd"]) if "etcd" in RIVAL_SECONDS else None
         figure(f"{kind}: time for three rival writes, s", RIVAL_SECONDS[kind], limit)
         figure(f"{kind}: longest small write meanwhile, s", max(waits))
+
+
+def regions(kind: str, directory: Path) -> None:
+    """Clients in the paper's three regions use one key as fast as they can."""
+    duration = 15
+    with Wan(len(VOTERS)) as wan, WanCluster(kind, wan, directory) as cluster:
+        for pair, round_trip in PAPER_ROUND_TRIPS.items():
+            wan.set(*pair, Link(round_trip))
+        # The links learn of a changed route from the first late responses.
+        for site, _ in itertools.product(VOTERS, range(10)):
+            cluster.succeeds(cluster.put, site, f"warm{site}", "v")
+
+        def work(site: int, is_reader: bool, began: float) -> list[tuple[float, bool]]:
+            request = (cluster.get, site, "hot") if is_reader else (cluster.put, site, "hot", str(site))
+            responses = []
+            while time.monotonic() < began + duration:
+                has_succeeded = cluster.succeeds(*request)
+                responses.append((time.monotonic(), has_succeeded))
+            return responses
+
+        for load, clients, readers in [("1 writer", 1, []), ("8 writers", 8, []), ("a distant reader", 1, [2])]:
+            began = time.monotonic()
+            with ThreadPoolExecutor(clients * len(VOTERS)) as pool:
+                runs = [[pool.submit(work, site, site in readers, began) for _ in range(clients)] for site in VOTERS]
+            for site, of_site in enumerate(runs):
+                responses = [it for run in of_site for it in run.result()]
+                done = sorted(at for at, has_succeeded in responses if has_succeeded)
+                gaps = [later - earlier for earlier, later in itertools.pairwise([began, *done, began + duration])]
+                name = f"{kind}, {load}, region {site + 1}"
+                figure(f"{name}: successes a second", len(done) / duration)
+                figure(f"{name}: longest time without a success, s", max(gaps), goal(kind, 1))
+                figure(f"{name}: failed or unknown outcomes", len(responses) - len(done), goal(kind, 0))
 
 
 def standby(kind: str, directory: Path) -> None:
@@ -233,6 +268,7 @@ SCENES = {
     "large-values": large_values,
     "narrow": narrow,
     "rivals": rivals,
+    "regions": regions,
     "standby": standby,
     "handshakes": handshakes,
     "proxies": proxies,

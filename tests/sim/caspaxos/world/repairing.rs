@@ -151,7 +151,7 @@ impl World {
         }
         // Now and then, an acceptor that has missed a single poll is retired. Safety must not
         // depend on the timeout.
-        let may_retire = self.flaw == Flaw::None && self.repairing.damaged.is_empty();
+        let may_retire = self.flaw == Flaw::Nothing && self.repairing.damaged.is_empty();
         if may_retire && !self.is_settling && self.now.is_multiple_of(8) {
             let space = Space { limit_bytes: 0, tombstone_bytes: 1, free_bytes: 0 };
             statuses.values_mut().for_each(|status| status.note_space(space));
