@@ -142,13 +142,13 @@ campaign_fairness() {
 
 # The CPU time of each feature beside etcd or Redis, at a usual size and at ten times that
 #
-#   bin/campaign feature-costs [--rows 'lease-*' restart] [--rounds 3] [--list]
+#   bin/campaign feature-costs [--rows 'lease-*' restart] [--rounds 3] [--scale 1] [--list]
 #
 # docs/lab/feature-costs.md has the method, and tests/README.md the goals, which need an optimized build:
 #
 #   bin/optimize && GRYADKA_BIN=target/optimized/bin bin/campaign feature-costs
 #
-# A round of all rows takes about ten minutes. Needs an idle machine, and root or sudo. It builds etcd
+# A round of all rows takes about 15 minutes. Needs an idle machine, and root or sudo. It builds etcd
 # 3.7 with Go 1.27, unless ETCD_V3_BIN names a directory with etcd, etcdctl and etcdutl.
 campaign_feature-costs() {
   install_packages redis-server:redis-server prlimit:util-linux
@@ -379,20 +379,6 @@ campaign_patroni() {
   use_debian_python ensurepip:python3-venv
   install_python 'patroni[etcd]==4.1.5' psycopg2-binary
   run_isolated applications/patroni_failover.py "$@"
-}
-
-# throughput and server CPU of plain PUT and GET, compared with the previous release
-#
-#   bin/campaign plain-requests [--stores raft caspaxos] [--rounds 5] [--seconds 1]
-#
-# Builds the previous release from git, unless GRYADKA_BEFORE names a directory with its
-# binaries. Needs an idle machine, and root or sudo.
-#
-# wrk uses 16 connections and 1,000 keys per node. The two releases alternate, and the result is the
-# median of the pairs.
-campaign_plain-requests() {
-  build_previous_release
-  run_isolated speed/plain_requests.py --before "$GRYADKA_BEFORE" "$@"
 }
 
 # python-etcd3's own tests pass on etcd 3.5 and on gryadka-etcd

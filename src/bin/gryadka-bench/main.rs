@@ -29,8 +29,6 @@ const EXAMPLES: &str = "EXAMPLES:
         compares the Redis API with Redis and with our v2 API: about two minutes
     bin/bench growth --svg growth.svg
         measures how write throughput scales: about 25 minutes
-    bin/bench growth --dimensions leases,watchers,versions,deletes
-        looks for quadratic costs in the v3 keyspace: under two minutes
     bin/bench soak raft
         runs at full load for ten minutes
     bin/bench --before ../old/target/release
@@ -99,8 +97,7 @@ struct Files {
 #[derive(StructOpt)]
 enum Instead {
     Rows(Rows),
-    /// Measure how writes scale with connections, keys, value size, nodes and shards, and CPU
-    /// time with leases, watchers, versions and deletes
+    /// Measure how writes scale with connections, keys, value size, nodes and shards
     Growth {
         /// Runs per data point
         #[structopt(long, default_value = "3", value_name = "N")]
@@ -108,8 +105,8 @@ enum Instead {
         /// Duration of each run
         #[structopt(long, default_value = "4s", parse(try_from_str = parse_duration), value_name = "TIME")]
         duration: Duration,
-        /// Comma-separated dimensions to vary: connections, keys, value-bytes, nodes, shards,
-        /// leases, watchers, versions, deletes (default: all). The last four run once, on raft
+        /// Comma-separated dimensions to vary: connections, keys, value-bytes, nodes, shards
+        /// (default: all)
         #[structopt(long, use_delimiter = true, value_name = "DIMENSIONS")]
         dimensions: Vec<String>,
         /// Comma-separated systems to benchmark: caspaxos, raft, caspaxos-on-redis, etcd-v2
@@ -164,25 +161,25 @@ struct Rows {
     /// range-one-client, kube-update, kube-list-page. The group v2: v2-put, v2-get. The group
     /// redis: redis-set, redis-get, redis-incr, redis-incr-own-keys, redis-incr-hot. The group
     /// pipeline, over one Redis connection on a slow disk: pipeline-incr, pipeline-renewal,
-    /// pipeline-one-incr, pipeline-one-incr-expire. Others: watch, memory, compaction,
-    /// large-store, large-values, increments
+    /// pipeline-one-incr, pipeline-one-incr-expire. Others: watch, memory, large-values,
+    /// increments
     #[structopt(name = "WORKLOADS", default_value = "all")]
     workloads: Vec<String>,
     /// Also run the groups grpc, v2 and redis with these comma-separated numbers of connection
     /// threads
     #[structopt(long, require_delimiter = true, value_name = "N")]
     threads: Vec<NonZeroUsize>,
-    /// Runs of each workload on each system; memory, compaction and large-store run once
+    /// Runs of each workload on each system; memory runs once
     #[structopt(long, default_value = "3", value_name = "N")]
     rounds: usize,
-    /// Duration of each run; idle takes six times as long
+    /// Duration of each run
     #[structopt(long, default_value = "5s", parse(try_from_str = parse_duration), value_name = "TIME")]
     duration: Duration,
     /// Milliseconds that strace adds to every sync of every server; with 0, the group pipeline
     /// still adds 4
     #[structopt(long, default_value = "0", value_name = "N")]
     sync_ms: u16,
-    /// Connections that the 64 gRPC clients of watch, memory and compaction share
+    /// Connections that the 64 gRPC clients of watch and memory share
     #[structopt(long, default_value = "64", value_name = "N")]
     connections: NonZeroUsize,
     /// Number of watchers
@@ -191,9 +188,6 @@ struct Rows {
     /// Number of keys for measuring memory use
     #[structopt(long, default_value = "1000000", value_name = "N")]
     keys: u64,
-    /// Data to write before compacting; each of the three nodes stores a copy
-    #[structopt(long, default_value = "10000", value_name = "N")]
-    megabytes: u32,
     /// Comma-separated systems to benchmark, where a workload applies to them
     #[structopt(
         long,
@@ -236,8 +230,8 @@ impl Plan {
                 Plan::new(suites::main(keys), subjects, (rounds, duration), compared.before, files)?
             }
             Some(Instead::Rows(mut it)) => {
-                let Rows { connections, watchers, keys, megabytes, rounds, duration, .. } = it;
-                let scale = rows::Scale { connections, watchers, keys, megabytes };
+                let Rows { connections, watchers, keys, rounds, duration, .. } = it;
+                let scale = rows::Scale { connections, watchers, keys };
                 let suites = rows::select(&it.workloads, scale, &it.threads)?;
                 it.subjects
                     .extend(it.subjects.contains(&Subject::Caspaxos).then_some(Subject::Redis));
@@ -260,12 +254,7 @@ impl Plan {
                 compared,
                 files,
             }) => {
-                let suites = growth::select(&dimensions, subjects.contains(&Subject::Raft))?;
-                let has_plot =
-                    dimensions.is_empty() || dimensions.iter().any(|it| growth::is_plotted(it));
-                if svg.is_some() && !has_plot {
-                    return Err("--svg plots PUT/s, which none of these dimensions measures".into());
-                }
+                let suites = growth::select(&dimensions)?;
                 Plan {
                     svg,
                     ..Plan::new(suites, subjects, (rounds, duration), compared.before, files)?

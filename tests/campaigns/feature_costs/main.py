@@ -9,6 +9,7 @@ import tempfile
 import traceback
 from collections import defaultdict
 from collections.abc import Iterator
+from dataclasses import replace
 from fnmatch import fnmatch
 from pathlib import Path
 from statistics import median
@@ -37,7 +38,7 @@ def run_group(group: list[Row], size: int, site: Site) -> Iterator[Cost]:
     with site:
         group[0].setup(site, size)
         for row in group:
-            site.cost = None
+            site.cost, site.figures = None, {}
             row.work(site, size)
             assert site.cost, f"{row.name} measures nothing"
             yield site.cost
@@ -97,14 +98,16 @@ def main() -> None:
     parser.add_argument("etcd", type=Path)
     parser.add_argument("--rows", nargs="+", default=["*"])
     parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--scale", type=int, default=1)
     parser.add_argument("--list", action="store_true")
     options = parser.parse_args()
-    if options.rounds < 1:
-        parser.error("--rounds must be at least 1")
+    if min(options.rounds, options.scale) < 1:
+        parser.error("--rounds and --scale must be at least 1")
     for pattern in options.rows:
         if not any(fnmatch(row.name, pattern) for row in rows.ALL):
             parser.error(f"no row matches {pattern}; --list names them")
     selected = [row for row in rows.ALL if any(fnmatch(row.name, it) for it in options.rows)]
+    selected = [replace(row, usual_size=row.usual_size * options.scale) for row in selected]
     if options.list:
         for row in selected:
             say(f"{row.name:30} {row.usual_size:6} {row.unit:12} {row.work.__doc__ or ''}".rstrip())

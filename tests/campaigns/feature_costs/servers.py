@@ -5,7 +5,7 @@ import ssl
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -27,6 +27,8 @@ class Cost:
     cpu_seconds: float
     wall_seconds: float
     peak_mib: float
+    # What the row has recorded in `Site.figures`.
+    figures: dict[str, float] = field(default_factory=dict)
 
 
 def try_call(
@@ -55,6 +57,7 @@ class Site(ExitStack):
         self.etcd = etcd
         self.clusters: list[Cluster] = []
         self.cost: Cost | None = None
+        self.figures: dict[str, float] = {}
         self.tools: list[bulk.Cost] = []
         self.link: http.client.HTTPConnection | None = None
 
@@ -127,6 +130,7 @@ class Site(ExitStack):
             self._cpu_seconds() - before + sum(it.tool_cpu_seconds for it in self.tools),
             wall_seconds,
             sum(map(peak_mib, self._pids())) + max((it.tool_mib for it in self.tools), default=0),
+            self.figures,
         )
 
     def _pids(self) -> list[int]:

@@ -285,10 +285,6 @@ class Cluster:
         """Resident memory, summed over the nodes."""
         return self._stat(24) * os.sysconf("SC_PAGE_SIZE") / 2**20
 
-    def cpu_seconds(self) -> float:
-        """User and system time, summed over the nodes."""
-        return (self._stat(14) + self._stat(15)) / os.sysconf("SC_CLK_TCK")
-
     def _gryadkactl(self, arguments: str) -> None:
         command = [str(self.binaries / "gryadkactl"), *arguments.split()]
         subprocess.run(command, cwd=self.directory, check=True, stdout=subprocess.DEVNULL)

@@ -119,11 +119,6 @@ pub const GOALS: &[Goal] = &[
     ("watch", PerSecond, On(EtcdV3), RAFT, WELL_AHEAD, ""),
     ("watch", CpuUs, On(EtcdV3), RAFT, Shown, ""),
     ("memory", MemoryMib, On(EtcdV3), RAFT, AtMost(1.0), ""),
-    ("compaction", Elections, Nothing, RAFT, AtMost(0.0), ""),
-    ("compaction", DiskShare, Nothing, RAFT, AtMost(0.6), ""),
-    ("large-store", CatchUpSeconds, On(EtcdV3), RAFT, AtMost(0.5), ""),
-    ("large-store", StallMs, On(EtcdV3), RAFT, AtMost(0.15), ""),
-    ("large-store", DefragmentedDisk, On(EtcdV3), RAFT, AtMost(0.55), ""),
     ("large-values", PerSecond, On(EtcdV2), RAFT, AtLeast(1.0), "the nodes share this machine's cores and disk"),
     ("large-values", Written, Nothing, RAFT, AtMost(1.2), ""),
 
@@ -133,9 +128,6 @@ pub const GOALS: &[Goal] = &[
     ("keys-100000 keys-1000000", PerSecond, First, RAFT, AtLeast(0.7), ""),
     ("value-bytes-1024", PerSecond, On(EtcdV2), BOTH, WELL_AHEAD, SHARED_CORES),
     ("value-bytes-65536", PerSecond, On(EtcdV2), BOTH, AtLeast(1.0), SHARED_CORES),
-    // At ten times the size, a linear cost gives 10, and a quadratic one 100.
-    ("leases watchers versions deletes", CpuSeconds, First, RAFT, AtMost(20.0), ""),
-    ("leases watchers versions deletes", RestartCpuSeconds, First, RAFT, AtMost(20.0), ""),
 
     ("soak", P999Ms, Own(MedianMs), ALL, AtMost(5.0), ""),
     // The first window is the warm-up.
@@ -144,6 +136,8 @@ pub const GOALS: &[Goal] = &[
     ("last-window", DiskMib, In("window-2"), ALL, Shown, ""),
 
     ("grpc v2 redis pipeline", PerSecond, Earlier, BOTH, AtLeast(0.95), ""),
+    ("http-put http-put-all-members http-get", PerSecond, Earlier, BOTH, AtLeast(0.95), ""),
+    ("v2 http-put http-put-all-members http-get", CpuUs, Earlier, BOTH, AtMost(1.05), ""),
     ("keys-100000 keys-1000000 value-bytes-1024 value-bytes-65536", PerSecond, Earlier, BOTH, AtLeast(0.95), ""),
-    ("grpc v2 redis pipeline http-put-hot compaction", Failed, Nothing, OURS, AtMost(0.0), ""),
+    ("grpc v2 redis pipeline http-put-hot", Failed, Nothing, OURS, AtMost(0.0), ""),
 ];

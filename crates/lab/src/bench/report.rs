@@ -185,19 +185,16 @@ mod tests {
         add(&mut results, ["redis", "redis-set"], server, PerSecond, &[90.0]);
         assert_shows(&results, "| redis-set | CASPaxos | 90.0 (0.90x) |");
         assert_shows(&results, "| CASPaxos before: 100.0 | 0.900x | >= 0.95x | no |");
+        add(&mut results, ["http", "http-get"], server.earlier(), CpuUs, &[20.0]);
+        add(&mut results, ["http", "http-get"], server, CpuUs, &[22.0]);
+        assert_shows(&results, "| CASPaxos before: 20.0 | 1.100x | <= 1.05x | no |");
     }
 
     #[test]
-    fn a_quadratic_cost_misses_its_goal_and_a_failure_is_an_error() {
+    fn a_failure_is_reported_and_is_an_error() {
         let mut results = Results::default();
-        for (name, work, restart) in [("deletes-500", 0.1, 0.0), ("deletes-5000", 9.0, 0.2)] {
-            let sample = vec![(CpuSeconds, work), (RestartCpuSeconds, restart)];
-            results.add("deletes", name, Server::of(Raft), sample);
-        }
-        assert_shows(&results, "| 90.000x | <= 20x | no |");
-        assert_shows(&results, "| 4.000x | <= 20x | yes |");
         assert!(results.check().is_ok());
-        results.failures.push("Raft by leases broke off: no disk".into());
+        results.failures.push("Raft by keys broke off: no disk".into());
         assert!(results.markdown().ends_with("no disk\n") && results.check().is_err());
     }
 }

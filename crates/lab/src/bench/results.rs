@@ -42,22 +42,6 @@ pub enum Metric {
     DiskMib,
     #[display("seconds to serve after a kill")]
     RestartSeconds,
-    #[display("CPU seconds")]
-    CpuSeconds,
-    #[display("CPU seconds of a restart")]
-    RestartCpuSeconds,
-    #[display("elections")]
-    Elections,
-    #[display("seconds until the space is free")]
-    FreeSeconds,
-    #[display("share of disk use left")]
-    DiskShare,
-    #[display("seconds to catch up")]
-    CatchUpSeconds,
-    #[display("longest put meanwhile, ms")]
-    StallMs,
-    #[display("disk use after Defragment, times the live data")]
-    DefragmentedDisk,
 }
 
 /// What one run of a workload has measured.
@@ -85,12 +69,8 @@ impl Series {
 
     /// The median of the ratios within each round, which cancels out the drift of the machine.
     pub fn over(&self, other: &Series) -> f64 {
-        // CPU time is counted in steps of 10 ms, which are too coarse for a smaller divisor.
-        let is_coarse = matches!(other.metric, Metric::CpuSeconds | Metric::RestartCpuSeconds);
-        let least = if is_coarse { 0.05 } else { 0.0 };
         let rounds = self.figures.iter().zip(&other.figures);
-        median(&Vec::from_iter(rounds.map(|(own, other)| own / other.max(least))))
-            .unwrap_or(f64::NAN)
+        median(&Vec::from_iter(rounds.map(|(own, other)| own / other))).unwrap_or(f64::NAN)
     }
 }
 

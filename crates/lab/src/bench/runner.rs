@@ -30,7 +30,7 @@ pub async fn run(suites: &[Suite], options: &Options) -> Results {
     for suite in suites {
         let (mut slots, mut failed) = (slots(suite, options), Vec::new());
         let rounds = match suite.schedule {
-            Schedule::Once | Schedule::Alone => 1,
+            Schedule::Once => 1,
             Schedule::Rounds | Schedule::Turns => options.rounds,
         };
         let progress = ProgressBar::new((rounds * slots.len()) as u64);
@@ -59,8 +59,7 @@ pub async fn run(suites: &[Suite], options: &Options) -> Results {
 
 fn slots<'a>(suite: &'a Suite, options: &Options) -> Vec<Slot<'a>> {
     let (mut slots, takes_turns) = (Vec::new(), suite.schedule == Schedule::Turns);
-    let shares = matches!(suite.schedule, Schedule::Rounds | Schedule::Once);
-    for workloads in suite.workloads.chunk_by(|a, b| shares && a.setup == b.setup) {
+    for workloads in suite.workloads.chunk_by(|a, b| !takes_turns && a.setup == b.setup) {
         for server in servers(suite, options) {
             let applies = |it: &&Workload| it.subjects.contains(&server.subject);
             let workloads = Vec::from_iter(workloads.iter().filter(applies));

@@ -19,7 +19,7 @@ use super::server::Subject;
 
 /// How long a node may take to serve, to stop, or to make progress. Instrumented programs are slow,
 /// and the machine may be busy.
-pub const TIMEOUT: Duration = Duration::from_secs(120);
+pub const PROGRESS_TIMEOUT: Duration = Duration::from_secs(120);
 /// The pause before a node is asked again.
 pub const POLL: Duration = Duration::from_millis(20);
 
@@ -74,7 +74,7 @@ impl Testbed {
         for node in 0..self.cluster.nodes.len() {
             while let Err(error) = self.probe(node).await {
                 self.cluster.nodes.iter_mut().try_for_each(Node::check)?;
-                if began.elapsed() > TIMEOUT {
+                if began.elapsed() > PROGRESS_TIMEOUT {
                     return Err(format!("{} does not serve: {error}", self.urls[node]).into());
                 }
                 tokio::time::sleep(POLL).await;
@@ -99,7 +99,7 @@ impl Testbed {
             let (Node { name, process, .. }, began) =
                 (&mut self.cluster.nodes[node], Instant::now());
             process.signal("TERM");
-            while process.is_running() && began.elapsed() < TIMEOUT {
+            while process.is_running() && began.elapsed() < PROGRESS_TIMEOUT {
                 tokio::time::sleep(POLL).await;
             }
             let status = process.ended().ok_or_else(|| format!("{name} does not stop"))?;
@@ -155,7 +155,7 @@ impl Testbed {
     }
 
     pub fn v2_client(&self, node: usize) -> Connection {
-        Connection::new(&self.urls[node], TIMEOUT).with_security(&self.security)
+        Connection::new(&self.urls[node], PROGRESS_TIMEOUT).with_security(&self.security)
     }
 
     pub async fn v3_client(&self, node: usize) -> Result<Client> {

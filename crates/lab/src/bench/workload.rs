@@ -64,8 +64,6 @@ pub enum Schedule {
     Rounds,
     /// The same, but there is only one round.
     Once,
-    /// Each workload runs once, on a new cluster of its own.
-    Alone,
     /// Each workload keeps its own cluster for all rounds, so that it is filled only once. The
     /// clusters take turns: one runs while the others are suspended.
     Turns,

@@ -4,9 +4,11 @@ from types import ModuleType
 
 from feature_costs.row import Row
 from feature_costs.rows import (
+    accumulation,
     connections,
     copies,
     http_apis,
+    large_store,
     leases,
     maintenance,
     members,
@@ -28,4 +30,6 @@ FEATURES = rows_of(values, ranges, http_apis, watches, copies, maintenance, leas
 # The same features with other options, and on three members.
 VARIANTS = rows_of(options, members)
 REDIS = rows_of(redis)
-ALL = FEATURES + VARIANTS + REDIS
+# These rows have no least ratio of CPU time.
+STRESS = accumulation.ROWS + rows_of(large_store)
+ALL = FEATURES + VARIANTS + STRESS + REDIS

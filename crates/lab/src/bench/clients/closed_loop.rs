@@ -11,7 +11,7 @@ use futures::future::{join_all, try_join_all};
 use crate::bench::error::Result;
 use crate::bench::meter::Outcome;
 use crate::bench::options::{CLIENTS, VALUE};
-use crate::bench::testbed::{Nodes, POLL, TIMEOUT, Testbed};
+use crate::bench::testbed::{Nodes, POLL, PROGRESS_TIMEOUT, Testbed};
 
 /// The latencies of one client's successes, and the errors of its failures.
 pub type Tally = (Vec<Duration>, Vec<String>);
@@ -101,7 +101,7 @@ async fn fill<C, T, E: Display>(
     let (step, write) = (clients.len(), &write);
     let writers = clients.into_iter().zip(0..).map(|(mut client, first)| async move {
         for number in (first..count).step_by(step) {
-            let may_retry = lasting(TIMEOUT);
+            let may_retry = lasting(PROGRESS_TIMEOUT);
             while let Err(error) = write(&mut client, number).await {
                 if !may_retry() {
                     return Err(format!("the keys cannot be written: {error}"));

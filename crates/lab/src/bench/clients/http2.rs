@@ -19,7 +19,7 @@ use tokio::net::TcpStream;
 use super::arrivals::{self, Arrivals};
 use crate::bench::error::Result;
 use crate::bench::meter::Outcome;
-use crate::bench::testbed::TIMEOUT;
+use crate::bench::testbed::PROGRESS_TIMEOUT;
 
 // Frame types and flags, from RFC 9113, section 6.
 const DATA: u8 = 0;
@@ -132,7 +132,7 @@ pub async fn drive(
     let schedule = RefCell::new(Schedule::new(calls, until));
     let all =
         urls.iter().cycle().take(connections).map(|it| run(it, arrivals.pop(), depth, &schedule));
-    tokio::time::timeout(planned + TIMEOUT, try_join_all(all)).await??;
+    tokio::time::timeout(planned + PROGRESS_TIMEOUT, try_join_all(all)).await??;
     let Schedule { began, latencies, failed, .. } = schedule.into_inner();
     Ok(Outcome::new(latencies, failed, began.elapsed()))
 }

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::accumulation;
 use super::http::V2;
 use crate::bench::clients::wrk::{Load, PUTS};
 use crate::bench::error::Result;
@@ -33,30 +32,15 @@ const DIMENSIONS: [Dimension; 5] = [
     ("shards", &[1, 2], |at, _, setup| setup.shards = at as u16),
 ];
 
-/// Returns the dimensions and accumulations with these names, or all if there is none. The
-/// accumulations need Raft.
-pub fn select(names: &[String], has_raft: bool) -> Result<Vec<Suite>, String> {
-    let mut suites =
-        Vec::from_iter(DIMENSIONS.map(suite).into_iter().chain(accumulation::suites()));
+/// Returns the dimensions with these names, or all if there is none.
+pub fn select(names: &[String]) -> Result<Vec<Suite>, String> {
+    let mut suites = Vec::from(DIMENSIONS.map(suite));
     let known = Vec::from_iter(suites.iter().map(|suite| suite.name));
-    for name in names {
-        if !known.contains(&&**name) {
-            return Err(format!(
-                "there is no dimension \"{name}\"; choose from {}",
-                known.join(", ")
-            ));
-        }
-        if !has_raft && !is_plotted(name) {
-            return Err(format!("{name} needs raft in --subjects"));
-        }
+    if let Some(name) = names.iter().find(|name| !known.contains(&name.as_str())) {
+        return Err(format!("there is no dimension \"{name}\"; choose from {}", known.join(", ")));
     }
     suites.retain(|suite| names.is_empty() || names.iter().any(|name| name == suite.name));
     Ok(suites)
-}
-
-/// Whether [`svg`] has a chart for this dimension.
-pub fn is_plotted(name: &str) -> bool {
-    DIMENSIONS.iter().any(|dimension| dimension.0 == name)
 }
 
 fn suite((name, points, vary): Dimension) -> Suite {

@@ -1,10 +1,7 @@
 //! The workloads of each command of `gryadka-bench`.
 
-mod accumulation;
-mod compaction;
 pub mod growth;
 mod http;
-mod large_store;
 pub mod rows;
 pub mod training;
 mod watch;
@@ -21,9 +18,9 @@ mod tests {
     #[test]
     fn every_goal_names_workloads_that_exist() {
         let one = NonZeroUsize::MIN;
-        let scale = rows::Scale { connections: one, watchers: one, keys: 1, megabytes: 1 };
+        let scale = rows::Scale { connections: one, watchers: one, keys: 1 };
         let rows = rows::select(&["all".into()], scale, &[]).unwrap();
-        let all = [main(1), soak(3, 1), rows, growth::select(&[], true).unwrap()];
+        let all = [main(1), soak(3, 1), rows, growth::select(&[]).unwrap()];
         let mut known = Vec::new();
         for suite in all.iter().flatten() {
             known.push(suite.name);

@@ -3,7 +3,7 @@
 use std::num::NonZeroUsize;
 
 use super::http::{BOTH_AND_ETCD, increments, wrk};
-use super::{compaction, large_store, watch};
+use super::watch;
 use crate::bench::clients::closed_loop::{fill_v2, fill_v3};
 use crate::bench::clients::http2::{self, Until};
 use crate::bench::clients::redis::{Command, Counters};
@@ -31,8 +31,6 @@ pub struct Scale {
     pub watchers: NonZeroUsize,
     /// The number of keys with which memory is measured.
     pub keys: u64,
-    /// The data that is written before a compaction.
-    pub megabytes: u32,
 }
 
 /// Returns the workloads or groups with these names. The groups also run with each number of
@@ -132,7 +130,7 @@ fn pipeline(name: &str, load: pipeline::Load, depth: usize) -> Workload {
 }
 
 /// The workloads that need a cluster of their own.
-fn others(Scale { connections, watchers, keys, megabytes }: Scale) -> Vec<Suite> {
+fn others(Scale { connections, watchers, keys }: Scale) -> Vec<Suite> {
     let clients = async move |it: &Testbed| it.v3_clients(Leader, connections.get(), CLIENTS).await;
     let watch = Workload::new("watch", V3, async move |testbed| {
         watch::measure(testbed, &clients(testbed).await?, watchers.get()).await
@@ -144,21 +142,10 @@ fn others(Scale { connections, watchers, keys, megabytes }: Scale) -> Vec<Suite>
     });
     let large_values = wrk("large-values", &[Raft, EtcdV2], Load { value_bytes: 64 << 10, ..PUTS });
     let increments = Workload::new("increments", BOTH_AND_ETCD, async |it| increments(it).await);
-    // This exceeds etcd's quota.
-    let compaction = Workload::new("compaction", &[Raft], async move |testbed| {
-        let bytes = u64::from(megabytes) * 1_000_000;
-        compaction::measure(testbed, &clients(testbed).await?, bytes).await
-    });
-    let large_store = Workload::new("large-store", V3, async move |testbed| {
-        let clients = clients(testbed).await?;
-        large_store::measure(testbed, &clients).await
-    });
     vec![
         Suite::new("watch", Schedule::Rounds, vec![watch]),
         Suite::new("memory", Schedule::Once, vec![memory]),
         Suite::new("large-values", Schedule::Rounds, vec![large_values]),
         Suite::new("increments", Schedule::Rounds, vec![increments]),
-        Suite::new("compaction", Schedule::Once, vec![compaction]),
-        Suite::new("large-store", Schedule::Once, vec![large_store]),
     ]
 }

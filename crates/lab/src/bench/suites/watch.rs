@@ -11,7 +11,7 @@ use crate::bench::error::Result;
 use crate::bench::meter::{self, Outcome};
 use crate::bench::options::VALUE;
 use crate::bench::results::Sample;
-use crate::bench::testbed::{TIMEOUT, Testbed};
+use crate::bench::testbed::{PROGRESS_TIMEOUT, Testbed};
 
 /// In each step, every client writes once. The next step begins when each watcher has all those
 /// writes, so that no server gains by falling behind and batching.
@@ -23,7 +23,7 @@ pub async fn measure(testbed: &Testbed, clients: &[Client], watchers: usize) -> 
         while outcome.elapsed <= testbed.duration() {
             let writes = try_join_all(clients.iter().zip(0..).map(|(it, n)| it.put(key(n), VALUE)));
             let events = try_join_all(watchers.iter_mut().map(|it| it.receive(clients.len())));
-            let both = tokio::time::timeout(TIMEOUT, try_join(writes, events));
+            let both = tokio::time::timeout(PROGRESS_TIMEOUT, try_join(writes, events));
             both.await.map_err(|_| "a watcher stalled")??;
             outcome.succeeded += (watchers.len() * clients.len()) as u64;
             outcome.elapsed = began.elapsed();

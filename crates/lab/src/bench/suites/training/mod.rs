@@ -3,39 +3,40 @@
 //! The compiler optimizes code for size if the training never reaches it. So a workload belongs in
 //! `workloads` if users wait for it, even if it is rare. Each runs for a fixed time, so that the
 //! training takes as long on every machine. They need no third-party program.
+//!
+//! A workload names the servers (*subjects*) that it runs on. Most are built by `v3`, `v2`, `raw`
+//! or `redis`, which repeat one operation on a number of clients. A name such as
+//! `puts-by-many-of-leader` says how many clients there are, and to which nodes they connect.
+
+mod operations;
 
 use std::cell::Cell;
 use std::fmt::Display;
 use std::net::TcpListener;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use client::Connection;
-use client::v3::{Client, Status, prefix_range};
+use client::v3::{Client, Status};
 use etcd_proto::compare::CompareResult::{Equal, Greater};
-use etcd_proto::range_request::{SortOrder, SortTarget};
-use etcd_proto::watch_request::RequestUnion;
-use etcd_proto::{
-    DefragmentRequest, DeleteRangeRequest, HashKvRequest, LeaseGrantRequest, LeaseKeepAliveRequest,
-    LeaseRevokeRequest, PutRequest, RangeRequest, TxnRequest, WatchCancelRequest,
-    WatchCreateRequest, WatchRequest,
-};
+use etcd_proto::{DefragmentRequest, DeleteRangeRequest, HashKvRequest};
 use futures::executor::block_on;
 use futures::future::try_join_all;
-use rand::Rng;
-use redis::{RedisResult, Script, cmd, pipe};
+use redis::{RedisResult, cmd};
 
-use super::large_store::compact;
+use self::operations::{
+    compact, list, lock, name, pipeline, put, read_all, record_visit, renew_in_bursts, replay,
+    use_large_value, use_lease, watch_in_bursts,
+};
 use super::watch::Watcher;
 use crate::bench::clients::closed_loop::{lasting, outcome, repeat, run_client};
 use crate::bench::clients::requests::{object_key, page, put_if, random_key};
 use crate::bench::error::Result;
 use crate::bench::meter::measure;
-use crate::bench::options::{CLIENTS, KEYS, Options, Setup, VALUE};
+use crate::bench::options::{CLIENTS, Options, Setup, VALUE};
 use crate::bench::results::Sample;
 use crate::bench::server::Subject::{self, *};
 use crate::bench::testbed::Nodes::{self, All, Followers, Leader};
-use crate::bench::testbed::{TIMEOUT, Testbed};
+use crate::bench::testbed::{PROGRESS_TIMEOUT, Testbed};
 use crate::bench::workload::{Schedule, Suite, Workload};
 
 /// The servers in the order in which they run. Each restore reads the latest backup.
@@ -44,12 +45,6 @@ const V3: &[Subject] = &[GryadkaEtcd, Raftkvd, Raft];
 const KUBERNETES: &[Subject] = &[GryadkaEtcd, Raftkvd];
 const V2: &[Subject] = &[Raftkvd, Caspaxos, CaspaxosWithTls];
 const PLAIN_V2: &[Subject] = &[Raftkvd, Caspaxos];
-
-const RELEASE: &str =
-    "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) end return 0";
-const RECORD_VISIT: &str = "local visits = cjson.decode(redis.call('get', KEYS[1]) or '[]') \
-    visits[ARGV[1] % (#visits + 1) + 1] = {page = KEYS[1], at = tonumber(ARGV[1]), new = true} \
-    return redis.call('set', KEYS[1], cjson.encode(visits))";
 
 /// Returns the training, and adapts the options to it. Servers with TLS get two connection threads.
 pub fn suite(options: &mut Options) -> Result<Suite> {
@@ -97,10 +92,7 @@ fn workloads() -> Vec<Workload> {
     }
     all.push(redis("incr", All, 32, |it| cmd("INCR").arg(format!("counter-{}", name())).exec(it)));
     all.push(redis("locks", All, 32, lock));
-    all.push(redis("json-scripts", Leader, 8, |it| {
-        let key = format!("visits-{}", name());
-        Script::new(RECORD_VISIT).key(key).arg(rand::random::<u32>()).invoke(it)
-    }));
+    all.push(redis("json-scripts", Leader, 8, record_visit));
     all.push(redis("pipelines", Leader, 2, pipeline));
     for (who, nodes, count) in
         [("many-of-one-node", 1, CLIENTS), ("many", 3, CLIENTS), ("one", 1, 1)]
@@ -168,7 +160,7 @@ fn kubernetes() -> [Workload; 17] {
                 .await
         }),
         Workload::new("compact", KUBERNETES, async |testbed| {
-            compact(&clients(testbed, All, 1).await?[0]).await.map(|_| Sample::new())
+            compact(&clients(testbed, All, 1).await?[0]).await.map(|()| Sample::new())
         }),
         Workload::new("defragment", &[GryadkaEtcd], async |testbed| {
             clients(testbed, All, 1).await?[0].call(DefragmentRequest {}).await?;
@@ -206,7 +198,7 @@ fn v2<T, E: Display>(
 /// Repeats a request of the raw API on the first node. It is a read if `value` is empty.
 fn raw(name: &str, count: usize, key: fn(usize) -> String, value: &'static [u8]) -> Workload {
     Workload::new(name, PLAIN_V2, async move |testbed| {
-        let client = awc::Client::builder().timeout(TIMEOUT).finish();
+        let client = awc::Client::builder().timeout(PROGRESS_TIMEOUT).finish();
         let call = async |number: &mut usize| -> Result {
             let url = format!("{}/{}", testbed.urls[0], key(*number));
             let request = if value.is_empty() { client.get(url) } else { client.put(url) };
@@ -296,136 +288,8 @@ async fn timed<C, T, E: Display>(
     measure(testbed, repeat(clients, lasting(testbed.duration()), call)).await
 }
 
-/// Returns `count` patient clients that share eight connections.
+/// Returns `count` clients with a long timeout, which share eight connections.
 async fn clients(testbed: &Testbed, nodes: Nodes, count: usize) -> Result<Vec<Client>> {
     let clients = testbed.v3_clients(nodes, 8, count).await?;
-    Ok(clients.into_iter().map(|client| client.with_timeout(TIMEOUT)).collect())
-}
-
-/// A random key for the APIs in which a slash has a meaning. `perseus` uses other keys.
-fn name() -> String {
-    format!("item{}", rand::random_range(0..KEYS))
-}
-
-async fn put(client: &Client) -> Result<(), Status> {
-    client.put(random_key(), VALUE).await.map(drop)
-}
-
-/// Lists up to 1,000 objects: only their keys, sorted, or as they were when `key` last changed.
-async fn list(client: &Client, key: Bytes) -> Result<(), Status> {
-    let (first, range_end) = prefix_range(&key[..key.len() - 3]);
-    let mut range = RangeRequest { key: first, range_end, ..Default::default() };
-    match rand::random_range(0..4) {
-        0 => range.keys_only = true,
-        1 => range.set_sort_target(SortTarget::Value),
-        2 => {
-            (range.sort_target, range.sort_order) =
-                (SortTarget::Create.into(), SortOrder::Descend.into())
-        }
-        _ => range.revision = client.get(key).await?.map_or(0, |it| it.mod_revision),
-    }
-    client.call(range).await.map(drop)
-}
-
-/// Watches one object or all of them from an earlier revision, up to that object's last change.
-async fn replay(client: &Client, key: Bytes) -> Result<(), Status> {
-    let Some(last) = client.get(key.clone()).await?.map(|it| it.mod_revision) else {
-        return Ok(());
-    };
-    let (key, range_end) =
-        if rand::random() { prefix_range("/registry/") } else { (key, Bytes::new()) };
-    let (start_revision, prev_kv) = ((last - 3000).max(1), rand::random());
-    let create =
-        WatchCreateRequest { key, range_end, start_revision, prev_kv, ..Default::default() };
-    let mut stream = client.watch(create).await?;
-    while !stream
-        .next()
-        .await?
-        .events
-        .iter()
-        .flat_map(|it| &it.kv)
-        .any(|it| it.mod_revision >= last)
-    {}
-    Ok(())
-}
-
-/// A transaction that reads up to 60 objects if they all exist.
-fn read_all(any: impl Fn() -> Bytes) -> TxnRequest {
-    let mut all = TxnRequest::default();
-    for _ in 0..rand::random_range(2..=60) {
-        let one = put_if(any(), Greater);
-        all.compare.extend(one.compare);
-        all.success.extend(one.failure);
-    }
-    all
-}
-
-/// Creates 200 watchers on one stream without waiting for each, and cancels them in the same way.
-async fn watch_in_bursts(client: &Client, any: impl Fn() -> Bytes) -> Result<(), Status> {
-    let create = |watch_id| WatchCreateRequest { key: any(), watch_id, ..Default::default() };
-    let mut stream = client.watch(create(0)).await?;
-    stream.next().await?;
-    let creations = Vec::from_iter((1..=200).map(|id| RequestUnion::CreateRequest(create(id))));
-    let cancel = |watch_id| RequestUnion::CancelRequest(WatchCancelRequest { watch_id });
-    for requests in [creations, (1..=200).map(cancel).collect()] {
-        for request in requests {
-            stream.send(WatchRequest { request_union: Some(request) }).await?;
-        }
-        for _ in 0..200 {
-            stream.next().await?;
-        }
-    }
-    Ok(())
-}
-
-async fn use_large_value(client: &Client) -> Result<(), Status> {
-    let key = format!("/bundles/{}", rand::random_range(0..16));
-    let mut value = vec![0; rand::random_range(20_000..600_000)];
-    rand::rng().fill_bytes(&mut value);
-    client.put(key.clone(), value).await?;
-    try_join_all((0..4).map(|_| client.get(key.clone()))).await.map(drop)
-}
-
-async fn renew_in_bursts(client: &Client) -> Result<(), Status> {
-    let grants = (0..150).map(|_| client.call(LeaseGrantRequest { ttl: 20, id: 0 }));
-    let leases = try_join_all(grants).await?;
-    let mut renewals = client.open(LeaseKeepAliveRequest { id: leases[0].id }).await?;
-    for _ in 0..20 {
-        for lease in &leases {
-            renewals.send(LeaseKeepAliveRequest { id: lease.id }).await?;
-        }
-        for _ in &leases {
-            renewals.next().await?;
-        }
-    }
-    Ok(())
-}
-
-async fn use_lease(client: &Client) -> Result<(), Status> {
-    let id = client.call(LeaseGrantRequest { ttl: 60, id: 0 }).await?.id;
-    let key = format!("/leases/{id:x}").into();
-    client.call(PutRequest { key, value: VALUE.into(), lease: id, ..Default::default() }).await?;
-    let mut renewals = client.open(LeaseKeepAliveRequest { id }).await?;
-    for _ in 0..3 {
-        renewals.next().await?;
-        renewals.send(LeaseKeepAliveRequest { id }).await?;
-    }
-    client.call(LeaseRevokeRequest { id }).await.map(drop)
-}
-
-fn lock(connection: &mut redis::Connection) -> RedisResult<()> {
-    let (key, token) = (format!("lock-{}", name()), rand::random::<u64>());
-    cmd("SET").arg(&key).arg(token).arg(&["NX", "PX", "30000"]).exec(connection)?;
-    cmd("PEXPIRE").arg(&key).arg(30_000).exec(connection)?;
-    Script::new(RELEASE).key(&key).arg(token).invoke(connection)
-}
-
-/// Sends 60 commands on different keys at once, which the server must keep in order.
-fn pipeline(connection: &mut redis::Connection) -> RedisResult<()> {
-    let mut commands = pipe();
-    for _ in 0..20 {
-        commands.set_ex(format!("cached-{}", name()), VALUE, 5).incr(format!("hits-{}", name()), 1);
-        commands.get(name());
-    }
-    commands.exec(connection)
+    Ok(clients.into_iter().map(|client| client.with_timeout(PROGRESS_TIMEOUT)).collect())
 }
