@@ -9,6 +9,7 @@ mod comparison;
 mod current_keys;
 mod deleted_keys;
 mod directories;
+mod floors;
 pub(crate) mod hold;
 mod lineage;
 mod method;

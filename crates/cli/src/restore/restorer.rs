@@ -3,25 +3,30 @@
 //!
 //! A restore into an empty cluster normally takes a *hold*: the cluster rejects client requests
 //! until the restore ends. A *merge* into a cluster that has keys takes no hold.
+//!
+//! An empty cluster may still have a v3 *history*, the earlier versions of its deleted keys. That
+//! either stays, and the restored keys get new revisions, or it goes, and they keep their own
+//! (`History`). The `Extent` says how much of it fits alongside them. A `revision` of 0 in the plan
+//! means that the backup has no v3 data.
 
 use std::path::Path;
-use std::time::SystemTime;
 
-use kv::floor::{Bump, Counter, floor, revision_floor, width_warning};
+use kv::floor::Bump;
 use os::terminal::warn;
 
 use super::batched::Loader;
 use super::capacity_check::{CapacityCheck, Extent};
 use super::current_keys::Lookup;
 use super::deleted_keys::{self, DeletedKeys};
-use super::hold::{self, History, Ids, Merges, Status};
+use super::floors::{FloorChoice, Floors, merge_floor};
+use super::hold::{self, History, Ids, Status};
 use super::method::Method;
 use super::plan::Plan;
 use super::preview::Preview;
 use super::run::Preserve;
 use super::users::Authentication;
 use super::writes::{Merge, Progress, connect, unread_id};
-use super::{access, clock_check, directories, lineage, one_by_one};
+use super::{access, directories, lineage, one_by_one};
 use crate::archive::Archive;
 use crate::backup::input::{HighWaterMark, Input};
 use crate::cluster::ClusterHandle;
@@ -73,6 +78,8 @@ pub async fn restore(
     restore_input(input, target, options, ceiling).await
 }
 
+/// Restores an open backup. Clients may have seen the index and the revision in `ceiling`, which in
+/// an archive can be above those of the restored state.
 pub async fn restore_input(
     mut input: Input,
     target: &ClusterHandle,
@@ -96,9 +103,9 @@ pub async fn restore_input(
     let (method, history) =
         Method::choose(target, status.as_ref(), &mut input, &plan, options.merge, bump).await?;
     let mut restore = Restore { target, status, method, history, plan, options };
-    restore.fit_plan().await?;
+    restore.adapt_plan().await?;
     restore.check_access().await?;
-    let extent = restore.check_room(&mut input).await?;
+    let extent = restore.check_capacity(&mut input).await?;
     restore.announce_history(extent);
     restore.run(&mut input, extent).await
 }
@@ -152,7 +159,8 @@ impl Restore<'_> {
         }
     }
 
-    async fn fit_plan(&mut self) -> Result<(), ControlError> {
+    /// Adapts the plan to what the target and the method can take, or fails if it cannot.
+    async fn adapt_plan(&mut self) -> Result<(), ControlError> {
         let Restore { target, status, method, history, plan, options } = self;
         match method {
             Method::OneByOne => plan.without_v3()?,
@@ -205,7 +213,7 @@ impl Restore<'_> {
 
     /// Fails if the keys do not fit into the target, and returns how much of its history can stay
     /// alongside them. A resumed or key-by-key restore skips the check.
-    async fn check_room(&self, input: &mut Input) -> Result<Extent, ControlError> {
+    async fn check_capacity(&self, input: &mut Input) -> Result<Extent, ControlError> {
         let is_checked = matches!(self.method, Method::Hold | Method::Online);
         let Some(status) = self.status.as_ref().filter(|_| is_checked) else {
             return Ok(Extent::AsFarAsItFits);
@@ -215,15 +223,15 @@ impl Restore<'_> {
         if growth.is_zero() {
             return Ok(Extent::Whole);
         }
-        let mut fitting = CapacityCheck::new(self.target, &self.plan, growth).await;
+        let mut capacity = CapacityCheck::new(self.target, &self.plan, growth).await;
         let keeps_history = self.history == History::Stays || self.plan.revision == 0;
         if !self.options.ignores_limits {
             if !is_empty {
-                fitting.count_existing(input, self.options.merge).await?;
+                capacity.count_existing(input, self.options.merge).await?;
             }
-            fitting.check(!keeps_history)?;
+            capacity.check(!keeps_history)?;
         }
-        Ok(fitting.extent())
+        Ok(capacity.extent())
     }
 
     /// Saves the last values of deleted v3 keys to a file, because only the history has them. A
@@ -261,28 +269,28 @@ impl Restore<'_> {
     }
 
     /// Raises the v2 index and the v3 revision above the backup's, writes the keys, and reports
-    /// those that were not written. A dry run only prints a preview. Below, `merges_v3` means that
-    /// the v3 keys get new revisions, and `is_same` that the backup is taken to be this cluster's.
+    /// those that were not written. A dry run only prints a preview.
     async fn run(mut self, input: &mut Input, extent: Extent) -> Result<u64, ControlError> {
         let RestoreOptions { merge, bump, .. } = self.options;
+        // In a merge of v3 keys, they get new revisions.
         let merges_v3 = self.history == History::Stays && self.plan.revision > 0;
         // Plain key lines have no cluster ID, so a merge assumes that they are from this cluster.
-        let is_same = (input.are_lines && merge.is_some())
+        let is_same_cluster = (input.are_lines && merge.is_some())
             || (self.method.holds_clients() && self.history == History::Stays)
             || match lineage::has_same_id(&self.plan, self.target).await {
                 None if merges_v3 && self.status.is_some() => return Err(unread_id()),
-                is_same => is_same == Some(true),
+                is_same_cluster => is_same_cluster == Some(true),
             };
-        if merges_v3 && !is_same && !self.plan.is_partial() {
+        if merges_v3 && !is_same_cluster && !self.plan.is_partial() {
             warn(
                 "warning: the backup is not known to come from this cluster, and a merge ends no \
                  watches; if this cluster replaces the backup's, restart the clients of that one",
             );
         }
         if let Some(merges) = self.status.as_ref().and_then(|it| it.merges).filter(|_| merges_v3) {
-            self.plan.revision = merge_floor(self.plan.revision, merges, is_same, bump)?;
+            self.plan.revision = merge_floor(self.plan.revision, merges, is_same_cluster, bump)?;
         }
-        let (index_floor, revision) = self.choose_floors(bump.unwrap_or(Bump::DEFAULT)).await?;
+        let floors = self.choose_floors().await?;
         let deleted = self.save_deleted(extent).await?;
         if self.options.is_dry_run {
             let lookup = match self.method.holds_clients() {
@@ -292,9 +300,9 @@ impl Restore<'_> {
             Preview::new(lookup, merge, self.keeps_expiring()).print(input, &self.plan).await?;
             return Ok(0);
         }
-        self.plan.revision = revision;
-        if let Some(floor) = index_floor {
-            raise_index_floor(self.target, floor, is_same).await?;
+        self.plan.revision = floors.revision;
+        if let Some(floor) = floors.index {
+            raise_index_floor(self.target, floor, is_same_cluster).await?;
         }
         let written = self.write(input, deleted).await?.finish()?;
         match self.plan.keys.saturating_sub(written) {
@@ -311,41 +319,18 @@ impl Restore<'_> {
         Ok(written)
     }
 
-    /// Returns the floor for the v2 index, if it must rise, and the revision from which v3
-    /// continues. It writes nothing, so its warning comes before any change.
-    async fn choose_floors(&self, bump: Bump) -> Result<(Option<u64>, i64), ControlError> {
-        let (origin, mut revision, now) =
-            (&self.plan.origin, self.plan.revision, SystemTime::now());
-        // Raise the index even in the backup's own cluster: its disks may have been rolled back.
-        let has_index = origin.cluster_id.is_some() || origin.highest_index > 0;
-        if bump.count() == 0 || !has_index && revision == 0 {
-            return Ok((None, revision));
-        }
-        // etcd names no protocol, and has no floors.
-        let protocol = self.target.ask("/version", None).await?["protocol"].take();
-        if bump.uses_clock() && protocol.is_string() {
-            clock_check::check(self.target).await?;
-        }
-        let counter = if protocol == "raft" { Counter::Cluster } else { Counter::Key };
-        let index = floor(counter, origin.highest_index, bump, now)?;
-        let shows_index = has_index && (self.options.merge.is_none() || self.plan.v2_keys > 0);
-        let mut warning = width_warning(origin.highest_index, index).filter(|_| shows_index);
-        // A backup may lack v3 data, although an earlier restore of it has led to v3 tokens.
+    async fn choose_floors(&self) -> Result<Floors, ControlError> {
         let is_new = |it: &Status| it.merges.is_some() && it.history().is_none();
-        let starts_v3 = origin.cluster_id.is_some()
-            && self.method.holds_clients()
-            && self.history == History::Goes
-            && self.status.as_ref().is_some_and(is_new);
-        if revision > 0 || starts_v3 {
-            let merges = self.status.as_ref().and_then(|it| it.merges);
-            let highest = revision.max(merges.map_or(0, |it| it.revision));
-            revision = revision_floor(revision, bump, now)?;
-            warning = warning.or(width_warning(highest as u64, revision as u64));
-        }
-        if let Some(warning) = warning.filter(|_| protocol.is_string()) {
-            warn(format!("warning: {warning}"));
-        }
-        Ok((has_index.then_some(index), revision))
+        let choice = FloorChoice {
+            target: self.target,
+            plan: &self.plan,
+            merges: self.status.as_ref().and_then(|it| it.merges),
+            is_merge: self.options.merge.is_some(),
+            starts_v3_history: self.method.holds_clients()
+                && self.history == History::Goes
+                && self.status.as_ref().is_some_and(is_new),
+        };
+        choice.choose(self.options.bump.unwrap_or(Bump::DEFAULT)).await
     }
 
     async fn write(
@@ -376,41 +361,5 @@ impl Restore<'_> {
             plan.users.is_enabled() && status.authentication == Some(Authentication::Disabled);
         run.finish().await?;
         Ok(progress)
-    }
-}
-
-/// Returns the backup's `revision` if a merge must raise the cluster's revision above it, or else
-/// 0. An earlier backup of the same cluster needs no raise, unless `bump` is given.
-fn merge_floor(
-    revision: i64,
-    target: Merges,
-    is_same_cluster: bool,
-    bump: Option<Bump>,
-) -> Result<i64, ControlError> {
-    let floor = revision.saturating_add_unsigned(bump.unwrap_or(Bump::DEFAULT).count());
-    let is_own_past = is_same_cluster && revision <= target.revision && bump.is_none();
-    if is_own_past || floor <= target.revision {
-        return Ok(0);
-    }
-    if !target.can_skip && bump.map(Bump::count) != Some(0) {
-        return Err(ControlError::Refused(
-            "revisions cannot continue above those of the backup below feature level 6. No key was \
-             written. Run `gryadkactl upgrade finish`, or add --bump-index 0 to let them be reused"
-                .into(),
-        ));
-    }
-    Ok(revision)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_merge_fails_only_if_it_must_raise_the_revision_and_cannot() {
-        let old = Merges { revision: 50, compacted: 0, can_skip: false };
-        assert!(merge_floor(90, old, false, None).is_err());
-        assert_eq!(merge_floor(90, old, false, Some(Bump::AtLeast(0))).unwrap(), 90);
-        assert_eq!(merge_floor(40, old, true, None).unwrap(), 0);
     }
 }

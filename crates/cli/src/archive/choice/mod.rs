@@ -1,5 +1,5 @@
 //! Chooses the files and the revision to restore for a given time or revision. A *chain* is an
-//! unbroken sequence of archive files (`catalog.rs`), and the *base* is the full backup to which
+//! unbroken sequence of archive files (`catalog`), and the *base* is the full backup to which
 //! its segments of changes are applied. If several chains match and disagree, the choice fails
 //! rather than guess. The module does no I/O.
 

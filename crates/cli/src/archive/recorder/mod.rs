@@ -4,7 +4,7 @@
 //!
 //! A *timeline* (a "period" in messages) is one unbroken history of the cluster. If the next
 //! changes cannot be read, as after a compaction or a restore, a new one starts with a full backup.
-//! A *chain* is a sequence of a timeline's files without a gap (`archive/catalog.rs`).
+//! A *chain* is a sequence of a timeline's files without a gap (`archive/catalog`).
 //!
 //! A *session* follows one node until something fails. Each session finds its position in the
 //! archive's files, so a lost connection and a crash of this process are the same case. Start at
