@@ -25,11 +25,12 @@ use tokio::time::timeout;
 
 use super::call::{Messages, Requests};
 use super::codec::Format;
+use super::endpoint::{Endpoint, Metadata, Reply};
 use super::error::{Result, api_error};
 use super::identity::IdentityCache;
 use super::method::{REQUEST_TIMEOUT, Shape};
 use super::metrics::RECEIVED_BYTES;
-use super::server::{Endpoint, Metadata, Reply, Server};
+use super::server::Server;
 use super::transport::deadline::Deadline;
 use super::transport::requests::too_large;
 use super::transport::slow_readers;

@@ -1,16 +1,17 @@
 //! The etcd v3 API: gRPC and its JSON gateway, on the threads that serve the client listener.
-//! Read `methods.rs` first, then `server.rs`.
+//! Read `methods.rs` first, then `endpoint.rs`.
 //!
 //! ```text
 //!  http2 (protobuf) ─┐
-//!                    ├─▶ server ─▶ methods ─▶ services ─▶ service::V3
+//!                    ├─▶ server ─▶ endpoint ─▶ methods ─▶ services ─▶ service::V3
 //!  gateway (JSON) ───┘
 //! ```
 //!
 //! | file | job |
 //! |---|---|
 //! | `transport`, `gateway` | gRPC over HTTP/2, and JSON over HTTP/1 |
-//! | `server` | admits a call, runs its handler and encodes the result |
+//! | `server` | sets up each thread's endpoints, and finds a call's |
+//! | `endpoint` | admits a call, runs its handler and encodes the result |
 //! | `methods`, `method` | the table of methods, and the shape of a row |
 //! | `services` | the handlers, which know nothing of transports |
 //! | `call`, `identity` | a handler's context: the node, the caller and its permissions |
@@ -21,6 +22,7 @@
 
 mod call;
 mod codec;
+mod endpoint;
 mod error;
 pub(crate) mod gateway;
 mod identity;

@@ -19,10 +19,10 @@ pub fn leader(api: Api, cluster: &Cluster) -> Option<usize> {
 
 /// Returns a ZooKeeper server's response to `srvr`, the only command that it allows by default.
 fn server_state(url: &str) -> Option<String> {
-    const TIMEOUT: Duration = Duration::from_secs(2);
+    const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
     let address = os::address::Address::parse(url)?.authority().parse().ok()?;
-    let mut stream = TcpStream::connect_timeout(&address, TIMEOUT).ok()?;
-    stream.set_read_timeout(Some(TIMEOUT)).ok()?;
+    let mut stream = TcpStream::connect_timeout(&address, PROBE_TIMEOUT).ok()?;
+    stream.set_read_timeout(Some(PROBE_TIMEOUT)).ok()?;
     stream.write_all(b"srvr").ok()?;
     let mut state = String::new();
     stream.take(1 << 16).read_to_string(&mut state).ok()?;

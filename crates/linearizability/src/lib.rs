@@ -36,8 +36,10 @@
 //! The hard case is many concurrent operations whose responses showed neither a verdict nor the
 //! previous record. The search then gives up and reports that; it never guesses.
 
+mod candidate;
 mod history;
 mod indices;
+mod removable_list;
 mod search;
 #[cfg(test)]
 mod tests;

@@ -1,77 +1,21 @@
 //! The state of a search for a linearization, and its possible moves. A *candidate* is an operation
 //! of the key, identified by its index in order of call time. `lib.rs` lists the numbered rules.
+//!
+//! The search in `lib.rs` *takes* an operation to append it to the order, and *puts it back* to
+//! backtrack. The key's state is a `Record`: its value, and the *indices* (version numbers) of its
+//! creation and its last change. The *horizon* is the earliest return of a remaining operation, and
+//! only an operation that was called before it may come next.
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use bytes::Bytes;
-use kv::{Command, Outcome, Record, Verdict, apply};
+use kv::{Outcome, Record, apply};
 
-use super::history::{End, IndexOrder, Observation, Operation};
+use super::candidate::{Candidate, Makes};
+use super::history::{End, IndexOrder, Operation};
 use super::indices::unclaimed;
-
-/// The value that an operation may write.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Makes<T> {
-    Nothing,
-    /// The operation writes this value, if it takes effect.
-    Value(T),
-    /// A value that depends on the previous state.
-    Anything,
-}
-
-/// An operation, with facts that are computed before the search.
-struct Candidate<'a> {
-    operation: &'a Operation,
-    /// What its client observed; `None` if the outcome is unknown.
-    observation: Option<&'a Observation>,
-    returned: u64,
-    /// The key's modified index before the operation, if the response showed it.
-    before_index: Option<u64>,
-    /// The value that the key must hold before the operation, if known, as its number in `values`.
-    needs: Option<usize>,
-    makes: Makes<usize>,
-    /// The key's modified index after the operation, if the response showed it.
-    after_index: Option<u64>,
-    /// The closest earlier operation with the same command, if both outcomes are unknown.
-    twin: Option<usize>,
-}
-
-/// A linked list of candidates, from which any can be removed and then restored in reverse order
-/// ("dancing links").
-struct Order {
-    next: Vec<usize>,
-    previous: Vec<usize>,
-}
-
-impl Order {
-    fn of(candidates: &[usize], count: usize) -> Order {
-        let mut order = Order { next: vec![count; count + 1], previous: vec![count; count + 1] };
-        let mut last = count;
-        for &candidate in candidates {
-            (order.next[last], order.previous[candidate]) = (candidate, last);
-            last = candidate;
-        }
-        (order.next[last], order.previous[count]) = (count, last);
-        order
-    }
-
-    fn iter(&self) -> impl Iterator<Item = usize> + '_ {
-        let end = self.next.len() - 1;
-        std::iter::successors(Some(self.next[end]), |&candidate| Some(self.next[candidate]))
-            .take_while(move |&candidate| candidate != end)
-    }
-
-    fn take(&mut self, candidate: usize) {
-        let (next, previous) = (self.next[candidate], self.previous[candidate]);
-        (self.next[previous], self.previous[next]) = (next, previous);
-    }
-
-    fn put_back(&mut self, candidate: usize) {
-        let (next, previous) = (self.next[candidate], self.previous[candidate]);
-        (self.next[previous], self.previous[next]) = (candidate, candidate);
-    }
-}
+use super::removable_list::RemovableList;
 
 /// One step of the search: the next operation, and the resulting record.
 #[derive(Clone)]
@@ -90,12 +34,14 @@ pub struct SearchState<'a> {
     /// Observed indices that only operations with unknown outcomes can have produced, each with
     /// its value if that was observed.
     unclaimed: BTreeMap<u64, Option<Bytes>>,
+    /// Whether any operation depends on indices. If none does, records are compared by value alone.
     sees_indices: bool,
     /// The *open* operations, which have a known outcome and are not yet linearized, by call time.
-    open: Order,
+    open: RemovableList,
     open_count: usize,
     /// The open operations that observed the previous index, sorted by that index.
-    by_index: Order,
+    by_index: RemovableList,
+    /// The operations whose outcome is unknown, by call time.
     unknown: Vec<usize>,
     is_taken: Vec<bool>,
     /// For each value's number, how many open operations must find that value.
@@ -103,6 +49,7 @@ pub struct SearchState<'a> {
     /// For each value's number, how many remaining operations may write that value.
     makers: Vec<u32>,
     makers_of_anything: u32,
+    /// The XOR of the hashes of the operations that are taken.
     set_hash: u128,
     /// The record at this position.
     pub state: Record,
@@ -137,9 +84,9 @@ impl<'a> SearchState<'a> {
                 IndexOrder::Global => unclaimed(operations),
             },
             sees_indices: candidates.iter().any(Candidate::sees_indices),
-            open: Order::of(&open, candidates.len()),
+            open: RemovableList::of(&open, candidates.len()),
             open_count: open.len(),
-            by_index: Order::of(&indexed, candidates.len()),
+            by_index: RemovableList::of(&indexed, candidates.len()),
             unknown,
             is_taken: vec![false; candidates.len()],
             needed: vec![0; values.len()],
@@ -358,107 +305,6 @@ impl<'a> SearchState<'a> {
             Makes::Nothing => {}
             Makes::Value(value) => change(&mut self.makers[value]),
             Makes::Anything => change(&mut self.makers_of_anything),
-        }
-    }
-}
-
-impl<'a> Candidate<'a> {
-    fn of(operation: &'a Operation, values: &mut HashMap<Option<Bytes>, usize>) -> Candidate<'a> {
-        let mut number = |value: Option<Bytes>| {
-            let next = values.len();
-            *values.entry(value).or_insert(next)
-        };
-        let (observation, returned) = match &operation.end {
-            End::Returned { at, observation } => (Some(observation), *at),
-            End::Unknown | End::Failed => (None, u64::MAX),
-        };
-        let needs = observation.and_then(|seen| value_found(&operation.command, seen));
-        let before_index = observation.and_then(|seen| seen.before.modified_index);
-        let makes = match made(&operation.command, observation) {
-            Makes::Nothing => Makes::Nothing,
-            Makes::Anything => Makes::Anything,
-            Makes::Value(value) => Makes::Value(number(value)),
-        };
-        let needs = needs.map(number);
-        let after_index = observation.and_then(|seen| seen.after.modified_index);
-        let twin = None;
-        Candidate {
-            operation,
-            observation,
-            returned,
-            before_index,
-            needs,
-            makes,
-            after_index,
-            twin,
-        }
-    }
-
-    fn agrees_with(&self, outcome: &Outcome) -> bool {
-        self.observation.is_none_or(|observation| observation.agrees_with(outcome))
-    }
-
-    /// Whether the observation proves that the operation changed nothing. A delete without such
-    /// proof may be a no-op at this position but change the key at another.
-    fn changes_nothing(&self) -> bool {
-        let Some(seen) = self.observation else { return false };
-        let indices = (seen.before.modified_index, seen.after.modified_index);
-        self.operation.command.is_read()
-            || seen.verdict.is_some_and(|verdict| verdict != Verdict::Done)
-            || indices.0.is_some() && indices.0 == indices.1
-    }
-
-    fn sees_indices(&self) -> bool {
-        let compares = match &self.operation.command {
-            Command::CompareAndSwap(compare, _) | Command::CompareAndDelete(compare) => {
-                compare.index.is_some()
-            }
-            Command::Get
-            | Command::Set(_)
-            | Command::Create(_)
-            | Command::Update(_)
-            | Command::Delete
-            | Command::Add(_)
-            | Command::WriteVersion(_) => false,
-        };
-        let shows = |seen: &Observation| seen.before.has_index() || seen.after.has_index();
-        compares || self.observation.is_some_and(shows)
-    }
-}
-
-/// The value that a command must have found to produce the observed response.
-fn value_found(command: &Command, seen: &Observation) -> Option<Option<Bytes>> {
-    if let Some(value) = &seen.before.value {
-        return Some(value.clone());
-    }
-    match command {
-        Command::Get => seen.after.value.clone(),
-        Command::CompareAndSwap(compare, _) | Command::CompareAndDelete(compare)
-            if seen.verdict == Some(Verdict::Done) =>
-        {
-            compare.value.clone().map(Some)
-        }
-        _ => None,
-    }
-}
-
-/// Returns the value that a command may write, given its observed response. `None` is a deletion.
-fn made(command: &Command, seen: Option<&Observation>) -> Makes<Option<Bytes>> {
-    if seen.and_then(|seen| seen.verdict).is_some_and(|verdict| verdict != Verdict::Done) {
-        return Makes::Nothing;
-    }
-    match command {
-        Command::Get => Makes::Nothing,
-        Command::Set(value)
-        | Command::Create(value)
-        | Command::Update(value)
-        | Command::CompareAndSwap(_, value) => Makes::Value(Some(value.clone())),
-        Command::Delete | Command::CompareAndDelete(_) => Makes::Value(None),
-        Command::WriteVersion(pair) => {
-            pair.next().map_or(Makes::Nothing, |next| Makes::Value(Some(next)))
-        }
-        Command::Add(_) => {
-            seen.and_then(|seen| seen.after.value.clone()).map_or(Makes::Anything, Makes::Value)
         }
     }
 }

@@ -31,10 +31,11 @@ use crate::frontend::connection::connections::Connection;
 use crate::frontend::{SEND_TIMEOUT, Stream};
 use crate::grpc::call::Requests;
 use crate::grpc::codec::Format;
+use crate::grpc::endpoint::{Endpoint, Metadata};
 use crate::grpc::error::api_error;
 use crate::grpc::identity::IdentityCache;
 use crate::grpc::method::Shape;
-use crate::grpc::server::{Endpoint, Metadata, Server};
+use crate::grpc::server::Server;
 
 /// HTTP/2's limit on concurrent streams. It exceeds [`MAX_LONG_CALLS`] so that excess calls get an
 /// error, because clients silently queue calls beyond this limit.

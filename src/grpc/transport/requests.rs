@@ -3,6 +3,11 @@
 //! h2 needs about 256 bytes for each frame that it buffers, while a lease renewal has only 16. So a
 //! call's `Inbox` moves its frames into one buffer as they arrive, even while the handler is busy.
 //! It opens the flow-control window only for bytes that are taken or have reserved memory.
+//!
+//! Start at `open`, and then read `Inbox::next`. Each message has a *prefix* of five bytes: a flag
+//! for compression, and its length. A message above `SMALL_BYTES` is *large*, and is *covered* once
+//! memory is reserved for it. All other unread bytes are the call's *backlog*, which has a budget
+//! of its own.
 
 use std::cell::RefCell;
 use std::future::poll_fn;
@@ -301,9 +306,9 @@ impl State {
     /// Grows the buffer in one step to the most that a large message can send while it waits for
     /// memory. Gradual growth would leave as many bytes in freed buffers as the backlog holds.
     fn grow_for(&mut self, more_bytes: usize) {
-        let (unread_bytes, room_bytes) =
+        let (unread_bytes, spare_bytes) =
             (self.unread().len(), self.buffer.spare_capacity_mut().len());
-        if more_bytes > room_bytes
+        if more_bytes > spare_bytes
             && unread_bytes + more_bytes > SMALL_BYTES
             && let Some(&[_, length @ ..]) = self.unread().first_chunk::<PREFIX_BYTES>()
         {

@@ -17,7 +17,7 @@ use service::node::context::Context;
 
 use super::slow_readers::{CHUNK_BYTES, SlowReaderTracker};
 use crate::grpc::call::Messages;
-use crate::grpc::server::Reply;
+use crate::grpc::endpoint::Reply;
 
 /// How many chunks of a large message are queued in h2 at once, so that they leave in few writes.
 const QUEUED_CHUNKS: usize = 16;

@@ -95,7 +95,7 @@ impl Client {
     /// it also waits for the result.
     pub(super) async fn start_group(&mut self) -> io::Result<()> {
         self.start_attempts();
-        while !self.pipeline.has_room() {
+        while !self.pipeline.may_start() {
             self.await_replies().await?;
         }
         let unstarted_bytes = self.pipeline.queued_bytes() + self.pipeline.open_bytes();

@@ -14,7 +14,7 @@ use super::target::Target;
 use crate::driver::Client;
 
 /// How long a node may take until it serves again.
-const TIMEOUT: Duration = Duration::from_secs(60);
+const START_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A running system under test, with one node on each simulated host. Faults are applied to it.
 pub struct DeployedTarget {
@@ -80,7 +80,7 @@ impl DeployedTarget {
                 };
                 let Err(error) = served else { break };
                 self.cluster.nodes[node].check()?;
-                if began.elapsed() > TIMEOUT {
+                if began.elapsed() > START_TIMEOUT {
                     return Err(error);
                 }
                 tokio::time::sleep(Duration::from_millis(10)).await;

@@ -206,13 +206,13 @@ impl Fault {
 
 /// Waits for a signalled process to exit, and kills it after a timeout.
 async fn wait_for_end(process: &mut Process) {
-    const TIMEOUT: Duration = Duration::from_secs(10);
+    const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
     let is_over = async {
         while process.is_running() {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    if tokio::time::timeout(TIMEOUT, is_over).await.is_err() {
+    if tokio::time::timeout(EXIT_TIMEOUT, is_over).await.is_err() {
         process.kill();
     }
 }

@@ -21,7 +21,7 @@ const NAMES: [&str; 3] = ["A", "B", "C"];
 const CLIENTS: usize = 4;
 /// Requests in this initial period open connections and create keys, and are not counted.
 const WARM_UP: Duration = Duration::from_secs(1);
-const TIMEOUT: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const ERROR_PAUSE: Duration = Duration::from_millis(50);
 
 /// Three regions, and the latencies measured in them.
@@ -143,7 +143,8 @@ async fn sample(
     let start = Instant::now() + WARM_UP;
     let clients = (0..CLIENTS).map(async |number| {
         let key = Key::try_from(format!("{region}{number}").as_str()).expect("a short name");
-        let (mut client, mut results) = (Client::new(target.api(), url, TIMEOUT), Vec::new());
+        let (mut client, mut results) =
+            (Client::new(target.api(), url, REQUEST_TIMEOUT), Vec::new());
         while Instant::now() < start + time || results.is_empty() {
             let began = Instant::now();
             let is_done = client.perform(&key, command).await.is_ok();

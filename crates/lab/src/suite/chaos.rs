@@ -36,7 +36,7 @@ pub(super) struct Chaos {
 }
 
 impl Chaos {
-    const TIMEOUT: Duration = Duration::from_secs(2);
+    const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
     /// The most attempts to revive a node before the suite fails.
     const REVIVALS: u32 = 5;
     /// How long to look for a leader before reporting that there is none.
@@ -60,7 +60,7 @@ impl Chaos {
         let node = self.layout.nodes[number].name.clone();
         // Record it first: the node may be dead as soon as the request is sent.
         self.killed.set(Some(number));
-        match Operator::new(url).post("/chaos/kill", &json!({}), Self::TIMEOUT).await {
+        match Operator::new(url).post("/chaos/kill", &json!({}), Self::REQUEST_TIMEOUT).await {
             Ok(_) => self.nodes.set_dead(Some(number)),
             Err(error) => {
                 if matches!(error, OperatorError::Refused { .. }) {
@@ -81,7 +81,7 @@ impl Chaos {
         let mut tried = 0;
         loop {
             tried += 1;
-            match admin.post("/chaos/revive", &json!({}), Self::TIMEOUT).await {
+            match admin.post("/chaos/revive", &json!({}), Self::REQUEST_TIMEOUT).await {
                 Ok(_) => break,
                 Err(error) if tried == Self::REVIVALS => {
                     let (node, url) = (name.clone(), url.clone());
@@ -106,7 +106,7 @@ impl Chaos {
         while began.elapsed() < Self::LEADER_TIMEOUT {
             for number in self.nodes.living() {
                 let node = Operator::new(&self.layout.nodes[number].url);
-                let answer = node.get("/v2/members/leader", Self::TIMEOUT).await;
+                let answer = node.get("/v2/members/leader", Self::REQUEST_TIMEOUT).await;
                 if let Some(name) = answer.ok().and_then(|leader| self.name_of(&leader)) {
                     return Some(name);
                 }

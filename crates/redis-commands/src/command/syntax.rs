@@ -1,6 +1,9 @@
 //! Parses the commands that connections, transactions and scripts have in common. A *word* is a
 //! command's name or one argument. `identify` checks the name and the number of words, and `parse`
 //! builds the `Command`.
+//!
+//! The last part parses expiries. `Unit` says whether a number is in seconds or milliseconds, and
+//! whether it is a TTL or a Unix time (a *deadline*).
 
 use bytes::Bytes;
 use kv::MAX_VALUE_BYTES;

@@ -4,6 +4,10 @@
 //! A CASPaxos proposer may try the batch on several states of the key. Each such *trial* is cached,
 //! so that `replies_at` can return the replies of the one that was chosen. The batch also records
 //! which request stored a value without a TTL, the value's *origin* (`origin.rs`).
+//!
+//! Start at `change_at`, which the proposer calls, and then read `evaluate_with`. Each request runs
+//! on a `Draft` of the key (`run.rs`), and its `Verdict` says whether the effect is kept. A
+//! *withdrawn* request has none.
 
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
@@ -16,11 +20,11 @@ use kv::Key;
 use crate::execution::draft::{Draft, Effect, Lifetime, State, Write};
 use crate::execution::observer::{KeyChange, Observer};
 use crate::execution::origin::{Origin, Origins};
-use crate::execution::request::{Request, Step, Verdict};
-use crate::limits::{MAX_RENEWAL_REPLY_BYTES, MAX_REPLY_BYTES};
+use crate::execution::request::{Request, Verdict};
+use crate::execution::run::{FirstTtl, TooLong, WITHDRAWN, run_group, run_member};
+use crate::limits::MAX_RENEWAL_REPLY_BYTES;
 use crate::protocol::reply::Reply;
 use crate::script::interpreter::Interpreter;
-use crate::script::meter::Abort;
 
 /// Requests on one key that commit together in one write. Clones share the requests and results.
 #[derive(Clone, Debug)]
@@ -29,12 +33,18 @@ pub struct Batch(Arc<Shared>);
 #[derive(Debug, Default)]
 struct Shared {
     requests: Vec<Request>,
-    /// Each key state on which the proposer has tried this batch, with the cached evaluation.
-    trials: Mutex<Vec<(State, Result<Evaluation, TooLong>)>>,
+    trials: Mutex<Vec<Trial>>,
     /// Each state on which the batch stored a value without a TTL, with the request that stored it.
     stored: Mutex<Vec<(State, Option<Origin>)>>,
     observed: Mutex<Vec<Observed>>,
     found_bytes: AtomicUsize,
+}
+
+/// A state of the key on which the proposer has tried the batch, and the cached result.
+#[derive(Debug)]
+struct Trial {
+    state: State,
+    evaluation: Result<Evaluation, TooLong>,
 }
 
 /// What the evaluation on one state reported to each request's `Observer`.
@@ -44,11 +54,6 @@ struct Observed {
     changes: Vec<Option<KeyChange>>,
 }
 
-/// The reply to a *withdrawn* request: one that was canceled without taking effect.
-pub const WITHDRAWN: Reply = Reply::Error(Bytes::from_static(
-    b"TRYAGAIN the command was not applied, because it waited too long or its client had gone",
-));
-
 /// The result of evaluating a batch on one state.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Evaluation {
@@ -57,10 +62,6 @@ pub struct Evaluation {
     /// The write that must be committed before the replies are sent.
     pub write: Option<Write>,
 }
-
-/// The error for a script that needs more than [`Budget::QUICK`](crate::Budget::QUICK).
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct TooLong;
 
 impl Batch {
     /// A batch of these requests, in the order of their arrival.
@@ -85,8 +86,8 @@ impl Batch {
 
     /// The size of the largest new value that its commands may store.
     pub fn value_bytes(&self) -> usize {
-        let scripted = match self.trials().first() {
-            Some((_, Ok(Evaluation { write: Some(Write::Set(value, _)), .. }))) => value.len(),
+        let scripted = match self.trials().first().map(|it| &it.evaluation) {
+            Some(Ok(Evaluation { write: Some(Write::Set(value, _)), .. })) => value.len(),
             _ => 0,
         };
         self.requests().iter().map(Request::value_bytes).fold(scripted, usize::max)
@@ -109,24 +110,25 @@ impl Batch {
         evaluate: impl FnOnce(&State) -> Result<Evaluation, TooLong>,
     ) -> Option<Write> {
         let mut trials = self.trials();
-        let known = trials.iter().position(|(tried, _)| is_same(tried, &state));
+        let known = trials.iter().position(|it| is_same(&it.state, &state));
         let position = known.unwrap_or_else(|| {
-            if let Some((earlier, _)) = trials.first().filter(|(it, _)| started <= it.index) {
-                state.ttl_ms = state.ttl_ms.map(|full| earlier.ttl_ms.unwrap_or(full));
+            // If the countdown began before the first trial, keep the TTL that this trial saw.
+            if let Some(first) = trials.first().filter(|it| started <= it.state.index) {
+                state.ttl_ms = state.ttl_ms.map(|full| first.state.ttl_ms.unwrap_or(full));
             }
             let evaluation = match self.has_script() {
                 true => evaluate(&state),
                 false => Ok(self.evaluate_commands(&state)),
             };
-            trials.push((state, evaluation));
+            trials.push(Trial { state, evaluation });
             trials.len() - 1
         });
-        trials[position].1.as_ref().ok()?.write.clone()
+        trials[position].evaluation.as_ref().ok()?.write.clone()
     }
 
     /// Caches `evaluation` for `state`, so that `change_at` reuses it if the key is unchanged.
     pub(crate) fn expect(&self, state: State, evaluation: Evaluation) {
-        *self.trials() = vec![(state, Ok(evaluation))];
+        *self.trials() = vec![Trial { state, evaluation: Ok(evaluation) }];
     }
 
     /// Returns the replies of the committed attempt, which found the key in the state `before`.
@@ -136,8 +138,8 @@ impl Batch {
         if let Some(chosen) = self.observed().drain(..).rfind(|it| is_same(&it.state, before)) {
             self.observers().zip(chosen.changes).for_each(|(it, change)| it.set(change));
         }
-        let trial = self.trials().drain(..).find(|(tried, _)| is_same(tried, before));
-        match trial.map(|(_, evaluation)| evaluation) {
+        let trial = self.trials().drain(..).find(|it| is_same(&it.state, before));
+        match trial.map(|it| it.evaluation) {
             evaluation if self.has_script() => Some(evaluation?.ok()?.replies),
             Some(Ok(Evaluation { replies, .. }))
                 if self.requests().iter().any(Request::reads_ttl) =>
@@ -175,7 +177,7 @@ impl Batch {
     /// After an unknown outcome, records which request stored the value that may have been written.
     pub(crate) fn on_unknown(&self, index_floor: u64) {
         let Some((key, origins)) = self.origins() else { return };
-        for (before, evaluation) in self.trials().iter() {
+        for Trial { state: before, evaluation } in self.trials().iter() {
             if let Ok(Evaluation { write: Some(Write::Set(value, _)), .. }) = evaluation
                 && let Some(origin) = self.stored_on(before)
             {
@@ -213,11 +215,11 @@ impl Batch {
     /// How many leading requests the proposer's attempts may have run. All, if none is recorded.
     pub(crate) fn tried(&self) -> usize {
         let trials = self.trials();
-        let evaluations = trials.iter().filter_map(|(_, evaluation)| evaluation.as_ref().ok());
+        let evaluations = trials.iter().filter_map(|it| it.evaluation.as_ref().ok());
         evaluations.map(|it| it.replies.len()).max().unwrap_or(self.requests().len())
     }
 
-    fn trials(&self) -> MutexGuard<'_, Vec<(State, Result<Evaluation, TooLong>)>> {
+    fn trials(&self) -> MutexGuard<'_, Vec<Trial>> {
         self.0.trials.lock().expect("a panic ends the process")
     }
 
@@ -261,8 +263,8 @@ impl Batch {
                 false => run_member(request, &mut changed, lua.as_deref_mut()),
             };
             let mut reply = match result {
-                // A long script runs in its turn, so that attempts do not crowd the thread for
-                // those.
+                // A long script runs in its turn, so that attempts do not fill the thread
+                // that runs long scripts.
                 Err(TooLong)
                     if request.is_attempt && !lua.is_some_and(|it| it.ran_out_of_time()) =>
                 {
@@ -285,11 +287,11 @@ impl Batch {
                 Verdict::Run => draft = changed,
                 Verdict::Wait => break,
                 Verdict::Withdraw => match (first_ttl, &mut reply) {
-                    (Some((count, kept)), Reply::Array(each))
+                    (Some(FirstTtl { requests, draft_after }), Reply::Array(each))
                         if decide(position, adds_ttl) == Verdict::Run =>
                     {
-                        each[count..].fill(WITHDRAWN);
-                        draft = kept;
+                        each[requests..].fill(WITHDRAWN);
+                        draft = draft_after;
                     }
                     _ => reply = WITHDRAWN,
                 },
@@ -316,107 +318,4 @@ impl Batch {
 fn is_same(one: &State, other: &State) -> bool {
     (one.index, &one.value, one.ttl_ms.is_some())
         == (other.index, &other.value, other.ttl_ms.is_some())
-}
-
-/// Runs all requests of a group (see `Request::join`). If the leading requests together only
-/// give the key its first TTL, `first_ttl` receives their number and the draft after them. An
-/// attempt changes nothing unless each of its requests is a renewal.
-fn run_group(
-    group: &Request,
-    draft: &mut Draft,
-    first_ttl: &mut Option<(usize, Draft)>,
-    mut lua: Option<&mut Interpreter>,
-) -> Result<Reply, TooLong> {
-    let before = draft.clone();
-    let mut replies = Vec::new();
-    for member in group.members() {
-        let previous = group.is_attempt.then(|| draft.clone());
-        replies.push(run_member(member, draft, lua.as_deref_mut())?);
-        if previous.is_some_and(|it| !matches!(it.effect_of(draft), Effect::Lengthens { .. })) {
-            *draft = before;
-            return Ok(WITHDRAWN);
-        }
-        if before.effect_of(draft) == Effect::AddsTtl {
-            *first_ttl = Some((replies.len(), draft.clone()));
-        }
-    }
-    Ok(Reply::Array(replies))
-}
-
-/// Runs one request of a group on `draft`, and reports its effect to its observer, if it has one.
-fn run_member(
-    request: &Request,
-    draft: &mut Draft,
-    lua: Option<&mut Interpreter>,
-) -> Result<Reply, TooLong> {
-    let watched = request.watched.filter(|_| !is_planted!(IgnoresWatch));
-    let writes = draft.writes;
-    let reply = match lua.filter(|_| request.runs_lua()) {
-        _ if watched.is_some_and(|version| !draft.is_at(version)) => Ok(Reply::NullArray),
-        None => run(request, draft, None),
-        Some(lua) if request.size_bytes > lua.budget().request_bytes => Err(TooLong),
-        Some(lua) => match run_scripts(request, draft, lua) {
-            // A page fault or the hypervisor may have used up the time. Retry once, so that a short
-            // lock script does not end up in the queue for long-running scripts.
-            Err(TooLong) if lua.ran_out_of_time() => run_scripts(request, draft, lua),
-            reply => reply,
-        },
-    };
-    if let Some(observer) = &request.observer {
-        observer.set(Some(match draft.value() {
-            _ if draft.writes == writes => KeyChange::Unchanged,
-            Some(_) => {
-                draft.unjudged_deadline().map_or(KeyChange::Written, KeyChange::WrittenUntil)
-            }
-            None => KeyChange::Deleted,
-        }));
-    }
-    reply
-}
-
-fn run_scripts(
-    request: &Request,
-    draft: &mut Draft,
-    lua: &mut Interpreter,
-) -> Result<Reply, TooLong> {
-    lua.begin_request();
-    let reply = run(request, draft, Some(lua));
-    lua.end_request();
-    reply
-}
-
-/// Runs one request. If it is aborted, the draft stays as it was.
-fn run(
-    request: &Request,
-    draft: &mut Draft,
-    mut lua: Option<&mut Interpreter>,
-) -> Result<Reply, TooLong> {
-    let budget = lua.as_ref().map(|lua| lua.budget());
-    let (mut changed, mut reply_bytes) = (draft.clone(), 0);
-    let mut replies = request.steps.iter().map(|step| {
-        let reply = match (step, &mut lua) {
-            (Step::Command(command), _) => command.apply(&mut changed),
-            (Step::Eval(eval), Some(lua)) => lua.eval(eval, request.rights, &mut changed)?,
-            (Step::Load(script), Some(lua)) => lua.load(script)?,
-            (_, None) => unreachable!("scripts are evaluated with an interpreter"),
-        };
-        reply_bytes += reply.size_bytes();
-        if reply_bytes > MAX_REPLY_BYTES { Err(Abort::reply_too_large()) } else { Ok(reply) }
-    });
-    let result = if request.is_transaction() {
-        replies.collect::<Result<_, _>>().map(Reply::Array)
-    } else {
-        replies.next().expect("a request has a command")
-    };
-    match result {
-        Ok(reply) => {
-            *draft = changed;
-            Ok(reply)
-        }
-        Err(Abort::Refused(reply)) => Ok(reply),
-        Err(Abort::Exhausted(_)) if budget.is_some_and(|budget| !budget.is_final) => Err(TooLong),
-        Err(Abort::Exhausted(resource)) => Ok(Reply::error(format!(
-            "ERR the script exceeded its {resource} limit; nothing was changed"
-        ))),
-    }
 }

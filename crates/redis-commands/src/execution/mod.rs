@@ -7,3 +7,4 @@ pub(crate) mod observer;
 pub(crate) mod origin;
 pub(crate) mod queues;
 pub(crate) mod request;
+pub(crate) mod run;

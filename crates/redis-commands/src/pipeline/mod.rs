@@ -5,12 +5,16 @@
 //!
 //! Consecutive commands on one key form a *group*, which commits as one request. The *open* group
 //! still accepts commands. It starts when a command on another key follows or the input runs out,
-//! provided that the flow-control window (`window.rs`) has room. `rules.rs` decides whether its
+//! provided that the flow-control window (`window.rs`) allows it. `rules.rs` decides whether its
 //! write takes effect. Replies are sent in command order.
 //!
 //! With the order `key`, groups on different keys run concurrently. With the order `connection`,
 //! they run one at a time, and wait in a queue that only renewals may pass (`queue.rs`). The keys
 //! of the next writes are announced, so that the node can do early what has no visible effect.
+//!
+//! The *order* is the setting `redis_order`. A *renewal* is a command that only lengthens a TTL.
+//! Whether a command is one shows only when it runs, so it passes the queue as an *attempt*, which
+//! otherwise has no effect. The caller's loop is `add`, `start`, `on_ended` and `next_output`.
 
 mod group;
 mod node;
@@ -55,7 +59,9 @@ pub enum Output<Tag> {
 
 /// A group whose request has been passed to the caller to run.
 struct Started<Tag> {
+    /// Each command's tag, and its reply if that was known without running it.
     parts: Vec<(Tag, Option<Reply>)>,
+    /// What the group takes of the window.
     weight: Weight,
     loads_script: bool,
     began: Duration,
@@ -220,7 +226,7 @@ impl<Tag> Pipeline<Tag> {
     }
 
     /// Whether the next group may start. It always may if nothing is in flight.
-    pub fn has_room(&self) -> bool {
+    pub fn may_start(&self) -> bool {
         if !self.node.is_key_order {
             return !self.has_started() && !self.queue.awaits_attempt();
         }

@@ -2,9 +2,14 @@
 //!
 //! Many clients pipeline the commands that set up a connection, or ignore their errors. So after
 //! such a command is rejected, the commands that would rely on it are rejected too.
+//!
+//! Start at `Session::task`, which turns a command's *words* (its name and arguments) into the
+//! `Task` that the server carries out.
 
 mod scripts;
 mod subscriptions;
+mod task;
+mod transactions;
 mod wait;
 
 use std::sync::Arc;
@@ -13,6 +18,7 @@ use std::time::{Instant, UNIX_EPOCH};
 use bytes::Bytes;
 use kv::Key;
 
+pub use self::task::{Action, Task};
 use crate::command::handshake::{Client, Hello, Login, Sentinel};
 use crate::command::inspection::Inspection;
 use crate::command::scan::Scan;
@@ -21,55 +27,10 @@ use crate::command::{Command, syntax};
 use crate::execution::draft::{State, Version};
 use crate::execution::request::{Request, Step};
 use crate::key::{DATABASES, escape_key_in};
-use crate::limits::{MAX_REQUEST_BYTES, MAX_TRANSACTION_COMMANDS};
 use crate::protocol::reply::{Protocol, Reply};
 use crate::script::cache::ScriptCache;
 use crate::script::unsupported::UnmetNeed;
 use crate::session::subscriptions::Subscriptions;
-
-/// The action that the caller must take for a command.
-pub enum Action {
-    /// Sends this reply.
-    Reply(Reply),
-    /// Sends `OK` and closes the connection.
-    Quit,
-    /// Checks the credentials, and calls [`Session::authenticated`] if they are right.
-    Auth(Login),
-    /// Responds to `INFO` with these sections, or with the default ones if the list is empty.
-    Info(Vec<Bytes>),
-    /// Responds as a Sentinel.
-    Sentinel(Sentinel),
-    /// Authorizes and runs the request before handling the next command.
-    Run(Request),
-}
-
-/// The action that a server takes for a command. It extends [`Action`], whose variants are frozen.
-pub enum Task {
-    Action(Action),
-    /// Sends this reply if the node can serve requests.
-    Ping(Reply),
-    /// Responds to `ROLE`.
-    Role,
-    /// Authorizes the request, reads its key, and calls [`Session::watched`] if both succeed.
-    Watch(Request),
-    /// Waits for all earlier commands, and calls [`Session::waited`].
-    Wait,
-    Scan(Scan),
-    /// Responds to `DBSIZE` with the number of keys that the scan selects.
-    Count(Scan),
-    /// Lists or closes connections, or accesses the slow log.
-    Inspect(Inspection),
-    /// Sends these replies with [`Reply::encode_push`].
-    Push(Vec<Reply>),
-    /// Sends this reply and closes the connection.
-    Close(Reply),
-}
-
-impl From<Reply> for Task {
-    fn from(reply: Reply) -> Task {
-        Task::Action(Action::Reply(reply))
-    }
-}
 
 #[derive(Default)]
 enum Watch {
@@ -99,6 +60,7 @@ pub struct Session {
     /// because the client would rely on its effect.
     lacks: Option<&'static str>,
     subscriptions: Subscriptions,
+    /// Whether a command has decided `is_sentinel`.
     has_begun: bool,
     is_sentinel: bool,
     scripts: Arc<ScriptCache>,
@@ -331,45 +293,9 @@ impl Session {
         Err(Rejection::unsupported(format!("ERR this connection's {command} failed; {remedy}")))
     }
 
+    /// The name under which a key of the selected database is stored.
     fn register(&self, key: &[u8]) -> Result<Key, Rejection> {
         escape_key_in(self.database()?, key).map_err(Rejection::Unsupported)
-    }
-
-    fn watch(&mut self, keys: &[Bytes], words: &[Bytes]) -> Result<Task, Rejection> {
-        syntax::single_key(keys)?;
-        let key = self.register(&keys[0])?;
-        match &self.watch {
-            Watch::At(watched, _) if *watched == key => return Ok(Reply::OK.into()),
-            Watch::At(..) => return Err(Rejection::SecondKey),
-            // An earlier `WATCH` failed to read this key. Allow the client to retry it.
-            Watch::Reading(unread) if *unread == key => {}
-            Watch::Reading(_) | Watch::Failed => {
-                return Err(Rejection::unsupported("ERR an earlier WATCH failed; send UNWATCH"));
-            }
-            Watch::Nothing => self.watch = Watch::Reading(key.clone()),
-        }
-        Ok(Task::Watch(Request::new("watch", Some(key), Step::Command(Command::Get), words)))
-    }
-
-    fn begin(&self) -> Transaction {
-        let mut request = Request::transaction();
-        match &self.watch {
-            Watch::Nothing => {}
-            Watch::At(key, version) => {
-                (request.key, request.watched) = (Some(key.clone()), Some(*version))
-            }
-            Watch::Reading(_) | Watch::Failed => return Transaction::Failed,
-        }
-        Transaction::Open(Box::new(request))
-    }
-
-    /// Ends the watch and the transaction. Returns the transaction unless it has failed.
-    fn end(&mut self) -> Option<Request> {
-        self.watch = Watch::Nothing;
-        match self.transaction.take()? {
-            Transaction::Open(request) => Some(*request),
-            Transaction::Failed => None,
-        }
     }
 
     fn request(&self, name: &'static str, words: &[Bytes]) -> Result<Request, Rejection> {
@@ -382,36 +308,5 @@ impl Session {
         };
         let key = key.map(|key| self.register(key)).transpose()?;
         Ok(Request::new(name, key, step, words))
-    }
-
-    fn queue(&mut self, name: &'static str, words: &[Bytes]) -> Result<Reply, Rejection> {
-        let request = match self.request(name, words) {
-            _ if name == "unwatch" => {
-                Request::new(name, None, Step::Command(Command::Constant(Reply::OK)), words)
-            }
-            Err(Rejection::Argument(error)) => {
-                Request::new(name, None, Step::Command(Command::Constant(error)), words)
-            }
-            other => other?,
-        };
-        self.append(request)
-    }
-
-    fn append(&mut self, request: Request) -> Result<Reply, Rejection> {
-        if let Some(Transaction::Open(open)) = &mut self.transaction {
-            if request.key.is_some() && open.key.is_some() && request.key != open.key {
-                return Err(Rejection::SecondKey);
-            }
-            open.size_bytes += request.size_bytes;
-            if open.size_bytes > MAX_REQUEST_BYTES || open.steps.len() == MAX_TRANSACTION_COMMANDS {
-                return Err(Rejection::unsupported(format!(
-                    "ERR the transaction exceeds {MAX_TRANSACTION_COMMANDS} commands or \
-                     {MAX_REQUEST_BYTES} bytes"
-                )));
-            }
-            open.key = open.key.take().or(request.key);
-            open.steps.extend(request.steps);
-        }
-        Ok(Reply::Status(Bytes::from_static(b"QUEUED")))
     }
 }

@@ -11,7 +11,7 @@ use structopt::StructOpt;
 
 use super::attempts::{Result, within};
 use super::members;
-use super::release::{Release, TIMEOUT, failed};
+use super::release::{REQUEST_TIMEOUT, Release, failed};
 
 const BACKUP: &str = "backup";
 const CLUSTER_ID: &str = "cluster-id";
@@ -97,7 +97,8 @@ pub async fn run(release: &Release, command: Command) -> Result {
 async fn restore_status(release: &Release) -> Result<(Value, String)> {
     let ask = async |n| {
         let node = release.as_root(&release.url(n)).await?;
-        let get = async |path| node.get(path, TIMEOUT).await.map_err(|error| error.to_string());
+        let get =
+            async |path| node.get(path, REQUEST_TIMEOUT).await.map_err(|error| error.to_string());
         let (status, version) = (get("/v2/admin/restore").await?, get("/version").await?);
         let cluster = version["clusterId"].as_str().ok_or("it has no cluster yet")?;
         Result::Ok((status, cluster.to_owned()))

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::attempts::Result;
 use super::caspaxos_files;
 use super::kubernetes::items;
-use super::release::{MAX_REPLICAS, Release, TIMEOUT, is_ready};
+use super::release::{MAX_REPLICAS, REQUEST_TIMEOUT, Release, is_ready};
 
 /// The cluster's membership according to one node.
 pub struct View {
@@ -88,7 +88,7 @@ pub async fn read(release: &Release, n: Ordinal, are_confirmed: bool) -> Result<
         }
     }
     let node = if release.is_raft() { Operator::new(&url) } else { release.as_root(&url).await? };
-    let get = async |path| node.get(path, TIMEOUT).await.map_err(|error| error.to_string());
+    let get = async |path| node.get(path, REQUEST_TIMEOUT).await.map_err(|error| error.to_string());
     if !release.is_raft() {
         let configuration = get("/configuration").await?;
         let ordinal = |node: &Value| node["id"].as_str()?.strip_prefix('a')?.parse().ok();
@@ -104,7 +104,7 @@ pub async fn read(release: &Release, n: Ordinal, are_confirmed: bool) -> Result<
 
 /// Calls etcd's JSON gateway.
 pub async fn call(node: &Operator, method: &str, request: Value) -> Result<Value> {
-    let response = node.post(&format!("/v3/{method}"), &request, 4 * TIMEOUT).await;
+    let response = node.post(&format!("/v3/{method}"), &request, 4 * REQUEST_TIMEOUT).await;
     response.map_err(|error| format!("{method}: {error}"))
 }
 

@@ -9,6 +9,7 @@ mod hooks;
 mod kubernetes;
 mod members;
 mod pod;
+mod reconciler;
 mod release;
 mod users;
 

@@ -17,7 +17,7 @@ use crate::connection::variables::{ETCDCTL_ENDPOINTS, OUR_CLUSTER, OUR_ENDPOINTS
 /// The most replicas that the chart allows.
 pub const MAX_REPLICAS: Ordinal = 7;
 /// The timeout of a request that needs no more than a quorum.
-pub const TIMEOUT: Duration = Duration::from_secs(5);
+pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(StructOpt)]
 pub struct Release {
@@ -211,7 +211,7 @@ impl Release {
 
 /// Whether a node responds to this client with 401. `None` after any other error.
 pub async fn requires_login(node: &Operator) -> Option<bool> {
-    match node.get("/v2/members", TIMEOUT).await {
+    match node.get("/v2/members", REQUEST_TIMEOUT).await {
         Ok(_) => Some(false),
         Err(OperatorError::Refused { status: 401, .. }) => Some(true),
         Err(_) => None,
@@ -226,5 +226,5 @@ pub async fn rejects_login(url: &str, name: &str, password: &str) -> Option<bool
 
 /// Whether a node passes `/readyz`, which needs no credentials.
 pub async fn is_ready(url: &str) -> bool {
-    Operator::new(url).download("/readyz", TIMEOUT, |_| Ok(())).await.is_ok()
+    Operator::new(url).download("/readyz", REQUEST_TIMEOUT, |_| Ok(())).await.is_ok()
 }

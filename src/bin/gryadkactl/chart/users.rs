@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::attempts::Result;
 use super::kubernetes::items;
 use super::members::call;
-use super::release::{Release, TIMEOUT, User, rejects_login, requires_login};
+use super::release::{REQUEST_TIMEOUT, Release, User, rejects_login, requires_login};
 
 const ROLE_PREFIX: &str = "helm:";
 
@@ -49,7 +49,7 @@ pub async fn apply(release: &Release, url: &str) -> Result {
 
 /// Calls a v3 method. The error `done` is a success, because it means that the change is in effect.
 async fn ensure(root: &Operator, method: &str, request: Value, done: Error) -> Result {
-    match root.post(&format!("/v3/{method}"), &request, 4 * TIMEOUT).await {
+    match root.post(&format!("/v3/{method}"), &request, 4 * REQUEST_TIMEOUT).await {
         Err(OperatorError::Refused { message, .. })
             if Error::new(done.code(), &message) == done =>
         {

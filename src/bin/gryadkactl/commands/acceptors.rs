@@ -114,7 +114,7 @@ pub enum Acceptors {
     },
 }
 
-const TIMEOUT: Duration = Duration::from_secs(30);
+const DEFAULT_RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(StructOpt)]
 pub struct Options {
@@ -219,5 +219,8 @@ fn open(
     Options { cluster, timeout }: &Options,
     effect: Effect,
 ) -> Result<AcceptorControl, ControlError> {
-    Ok(AcceptorControl::new(Layout::load(&cluster.choose(effect))?, timeout.unwrap_or(TIMEOUT)))
+    Ok(AcceptorControl::new(
+        Layout::load(&cluster.choose(effect))?,
+        timeout.unwrap_or(DEFAULT_RETRY_TIMEOUT),
+    ))
 }

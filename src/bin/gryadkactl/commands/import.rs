@@ -46,12 +46,12 @@ pub struct Arguments {
     timeout: Option<Duration>,
 }
 
-const TIMEOUT: Duration = Duration::from_secs(10);
+const DEFAULT_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Imports, and exits.
 pub fn run(arguments: Arguments) -> ! {
     let Arguments { nodes, acceptors, quorum, dry_run, timeout } = arguments;
-    let timeout = timeout.or(nodes.command_timeout()).unwrap_or(TIMEOUT);
+    let timeout = timeout.or(nodes.command_timeout()).unwrap_or(DEFAULT_REQUEST_TIMEOUT);
     let settings = nodes.settings(Effect::Destroys);
     let import = Import { acceptors, quorum, is_dry: dry_run };
     let interrupted = "interrupted; imported keys are kept; run the same command again to resume";

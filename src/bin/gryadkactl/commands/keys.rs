@@ -75,7 +75,7 @@ impl Target {
             .timeout
             .or(self.nodes.command_timeout())
             .or_else(|| duration_variable("GRYADKA_TIMEOUT"));
-        ours.or_else(|| duration_variable(etcdctls?)).unwrap_or(TIMEOUT)
+        ours.or_else(|| duration_variable(etcdctls?)).unwrap_or(DEFAULT_REQUEST_TIMEOUT)
     }
 }
 
@@ -114,7 +114,7 @@ fn read_value(given: &str) -> Result<Bytes, String> {
     }
 }
 
-const TIMEOUT: Duration = Duration::from_secs(10);
+const DEFAULT_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs a key command and exits.
 pub fn perform(options: &KeyOptions, command: KeyCommand) -> ! {

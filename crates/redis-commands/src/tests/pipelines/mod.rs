@@ -78,7 +78,7 @@ impl Connection {
 
     fn start(&mut self, lines: &str) -> Option<(u64, Request)> {
         lines.split("; ").for_each(|line| self.pipeline.add(request(line), ()));
-        assert!(self.pipeline.has_room());
+        assert!(self.pipeline.may_start());
         let (Start::Alone(number, request) | Start::Concurrent(number, request, _)) =
             self.pipeline.start()?;
         Some((number, request))
@@ -235,7 +235,7 @@ fn round_trips(connection: &mut Connection, command: &str, value_bytes: usize) -
             if !pipeline.has_unstarted() {
                 pipeline.add(request(command), ());
             }
-            if !pipeline.has_room() {
+            if !pipeline.may_start() {
                 break;
             }
             let Some(Start::Concurrent(number, ..)) = pipeline.start() else { panic!() };

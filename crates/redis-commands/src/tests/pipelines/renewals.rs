@@ -25,7 +25,7 @@ impl Connection {
     }
 
     fn start_next(&mut self) -> Option<(u64, Request)> {
-        assert!(self.pipeline.has_room());
+        assert!(self.pipeline.may_start());
         let Start::Alone(number, request) = self.pipeline.start()? else { panic!() };
         Some((number, request))
     }
@@ -134,7 +134,7 @@ fn an_attempt_is_repeated_in_its_turn_only_if_it_had_no_effect() {
         let (first, deletion) = connection.start_next().unwrap();
         connection.pipeline.on_ended(first, Ok(evaluate(&deletion, &key(None)).unwrap()).into());
         assert_eq!(connection.replies(), ":1");
-        assert!(!connection.pipeline.has_room());
+        assert!(!connection.pipeline.may_start());
         connection.pipeline.on_ended(attempt, result.into());
         assert_eq!(connection.start_next().is_none(), reply.is_some());
         assert_eq!(connection.replies(), reply.unwrap_or_default());
@@ -211,7 +211,7 @@ proptest! {
         connection.read_ahead(&lines);
         while connection.pipeline.has_unstarted() || !in_flight.is_empty() {
             in_flight.extend(std::iter::from_fn(|| connection.pipeline.next_attempt()));
-            if connection.pipeline.has_unstarted() && connection.pipeline.has_room() {
+            if connection.pipeline.has_unstarted() && connection.pipeline.may_start() {
                 started += 1;
                 prop_assert!(in_flight.iter().all(|(number, _)| *number > started));
                 in_flight.extend(connection.start_next());

@@ -179,7 +179,7 @@ impl World {
             self.run_request(index, Start::Concurrent(number, request, None));
             self.redis.connections.all[index].attempts.push(number);
         }
-        let has_room = pipeline.has_room();
+        let has_room = pipeline.may_start();
         if let Some(start) = has_room.then(|| pipeline.start()).flatten() {
             if let Start::Alone(..) = start {
                 let node = self.redis_node(self.redis.connections.all[index].node);
