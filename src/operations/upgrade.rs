@@ -117,7 +117,7 @@ impl Upgrader<'_> {
     async fn check_member(&self, peer: Peer, level: FeatureLevel) -> Result<(), ChangeError> {
         let Peer { name, url, probe: calls } = peer;
         let (cluster, sender) = (self.cluster.to_owned(), self.node.to_owned());
-        let timeout_ms = Service::TIMEOUT.as_millis() as u32;
+        let timeout_ms = Service::REQUEST_TIMEOUT.as_millis() as u32;
         let client = PeerClient::new(self.service.context(), &url);
         if let Err(error) = client.exchange(&Batch { cluster, sender, timeout_ms, calls }).await {
             let why = format!("{name} did not report its release ({error}); start it or remove it");

@@ -187,7 +187,7 @@ impl Socket {
         let backlog = &node.memory().backlog;
         let waiting = backlog.try_reserve(reply.len()).ok_or_else(|| backlog.reject())?;
         self.flush().await.map_err(|error| RequestError::Failed(error.to_string()))?;
-        let deadline = Instant::now() + Service::TIMEOUT;
+        let deadline = Instant::now() + Service::REQUEST_TIMEOUT;
         self.reply_memory = node.memory().read_responses.reserve(reply.len(), deadline).await?;
         self.peak_output_bytes = reply.len();
         self.output.extend_from_slice(&reply);

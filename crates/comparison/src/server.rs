@@ -24,7 +24,7 @@ pub struct Server {
 
 impl Server {
     /// The default timeout of a request, as in etcdctl.
-    pub const TIMEOUT: Duration = Duration::from_secs(5);
+    pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
     /// Connects. `timeout` applies to each request.
     pub async fn connect(

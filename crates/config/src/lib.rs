@@ -65,7 +65,9 @@ pub use load::ConfigFile;
 pub use node::api::{ApiConfig, FeatureGate};
 pub use node::listeners::{Endpoint, HostNames, Listeners, Serves, is_loopback};
 pub use node::variables::{parse_duration, parse_flag};
-pub use node::{MAX_TIMEOUT, MemberConfig, NodeConfig, PeerConfig, PeerSchemes, TIMEOUT};
+pub use node::{
+    DEFAULT_REQUEST_TIMEOUT, MAX_TIMEOUT, MemberConfig, NodeConfig, PeerConfig, PeerSchemes,
+};
 pub use old_data::OldData;
 pub use secret::secret_text;
 pub use users::{Role, Token, User, Users};

@@ -43,7 +43,12 @@ pub(crate) struct Shards<'a> {
 impl<'a> Shards<'a> {
     /// Addresses the proposers through their mailboxes.
     pub fn new(proposers: &'a [Addr<Proposer>]) -> Self {
-        Shards { proposers, handoffs: &[], published: None, timeout: config::TIMEOUT }
+        Shards {
+            proposers,
+            handoffs: &[],
+            published: None,
+            timeout: config::DEFAULT_REQUEST_TIMEOUT,
+        }
     }
 
     /// Only the first shard, whose state the node's `ProposerView` shows.

@@ -45,7 +45,7 @@ impl Actor for Replica {
         // read before it.
         let replica = self.0.clone();
         let catch_up = async move {
-            while replica.catch_up(deadline(Service::TIMEOUT)).await.is_err() {
+            while replica.catch_up(deadline(Service::REQUEST_TIMEOUT)).await.is_err() {
                 tokio::time::sleep(Duration::from_millis(100)).await;
             }
         };

@@ -27,7 +27,7 @@ pub async fn read<E: From<RequestError>>(
             return Ok(counted(context, response, memory));
         }
         drop((response, memory));
-        let deadline = *deadline.get_or_insert_with(|| Instant::now() + Service::TIMEOUT);
+        let deadline = *deadline.get_or_insert_with(|| Instant::now() + Service::REQUEST_TIMEOUT);
         // Reserve an eighth more, in case the data grows before the read is repeated.
         memory = context.memory().read_responses.reserve(bytes + bytes / 8, deadline).await?;
         // Return this reservation's share of the common pool, which the repeated read may need.
@@ -48,8 +48,11 @@ pub async fn write(
         Err(counted) => return Ok(head.set_body(counted)),
     };
     let memory = context.memory();
-    let fitting =
-        memory.fit(memory.write_responses.nothing(), bytes, Instant::now() + Service::TIMEOUT);
+    let fitting = memory.fit(
+        memory.write_responses.nothing(),
+        bytes,
+        Instant::now() + Service::REQUEST_TIMEOUT,
+    );
     let why = "the outcome cannot be sent: too many large responses are in flight";
     Ok(counted(context, response, fitting.await.map_err(|_| RequestError::Unknown(why.into()))?))
 }

@@ -55,7 +55,7 @@ impl Check {
                 }
             }
             (Check::LinearizableRead, _) => {
-                state.probe_health(Service::TIMEOUT).await.check_reads()
+                state.probe_health(Service::REQUEST_TIMEOUT).await.check_reads()
             }
             (Check::NonLearner, Some(v3))
                 if v3.replica().state().members().is_learner(v3.header(0).member_id) =>

@@ -1,4 +1,9 @@
 //! Begins TLS on an accepted socket, and hands it to the server for its protocol.
+//!
+//! A socket passes `ListenerSettings::serve`, `dispatch`, `serve_protocol` and, if the listener has
+//! gRPC, `choose_version`. `Stream::Left` is plain TCP, and `Stream::Right` is TLS. A listener's
+//! *cap* limits its connections. One is *displaced* or *dismissed* when it must close, as for the
+//! sake of a newer one. A client's `Session` counts its usage, and lets an operator disconnect it.
 
 use std::future::pending;
 use std::io;
@@ -15,7 +20,6 @@ use net::tls;
 use net::tls::{Caller, Callers, Issuance, Tls};
 use service::clients::{Certificate, Session};
 use service::{RepeatedWarning, clients};
-use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::{oneshot, watch};
@@ -27,21 +31,18 @@ use tokio_rustls::rustls::{Error as TlsError, ServerConfig};
 use super::caps::Cap;
 use super::hosts;
 use super::relay::{Http1, Relay};
+use super::socket_options::{keep_alive, limit_receive_buffer, prepare};
 use crate::frontend::connection::chunked_reads::tcp;
 use crate::frontend::connection::connections::Connection;
 use crate::grpc;
 use crate::grpc::transport::http2::FallbackHandler;
-use crate::http::{self, ChunkedReader, Stream};
+use crate::http::{ChunkedReader, Stream};
 
 /// How long a client may take to send the request headers.
 pub const HEAD_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a client may take for a TLS handshake, and then to begin its first request. After an
 /// outage, thousands do both at once. gRPC's clients give up after this long.
 const TLS_TIMEOUT: Duration = Duration::from_secs(20);
-/// How many unsent response bytes the kernel buffers per connection (`TCP_NOTSENT_LOWAT`).
-const UNSENT_BYTES: u32 = 128 << 10;
-/// The TCP keepalive interval, which detects an idle client whose host has vanished.
-const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
 /// The first bytes of every HTTP/2 connection (RFC 9113 §3.4).
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 const PREFACE_PAUSE: Duration = Duration::from_millis(50);
@@ -102,7 +103,7 @@ pub struct Client {
 }
 
 impl ListenerSettings {
-    /// Creates an `ListenerSettings` with no injected faults and the default `Rules`.
+    /// Creates settings with no injected faults and the default `Rules`.
     pub fn new(name: &'static str, tls: Option<(Tls, Callers)>, cap: Cap) -> ListenerSettings {
         let (chaos, rules, has_joined, rejections) = Default::default();
         ListenerSettings { name, tls, cap, chaos, rules, has_joined, rejections }
@@ -176,7 +177,7 @@ impl ListenerSettings {
             Some(why) => self.log_rejection(peer, &why),
             None => log::debug!("{}: {peer} does not speak TLS: {error}", self.name),
         };
-        let stream = shake_hands(socket, config).await.inspect_err(report).ok()?;
+        let stream = tls_handshake(socket, config).await.inspect_err(report).ok()?;
         if self.rules.checks_hosts
             && let Some(hosts) = certificates(&stream).first().map(tls::hosts)
             && timeout(HEAD_TIMEOUT, hosts::is_among(peer.ip(), &hosts)).await != Ok(true)
@@ -228,12 +229,12 @@ impl ListenerSettings {
         let mut ended = FuturesUnordered::from_iter([ended]);
         tokio::select! {
             biased;
-            () = clients::scope(session.clone(), self.hand_over(server, stream, peer)) => {}
+            () = clients::scope(session.clone(), self.serve_protocol(server, stream, peer)) => {}
             _ = ended.next() => {}
         }
     }
 
-    async fn hand_over(&self, server: &Server, stream: Stream, peer: SocketAddr) {
+    async fn serve_protocol(&self, server: &Server, stream: Stream, peer: SocketAddr) {
         match server {
             Server::Http { http1, grpc: None } => http1(ChunkedReader::new(stream), peer).await,
             Server::Http { http1, grpc: Some(grpc) } => {
@@ -354,26 +355,8 @@ fn certificates(stream: &Stream) -> &[CertificateDer<'static>] {
     }
 }
 
-/// Keeps the kernel from buffering more than about twice `bytes` of the client's requests. A window
-/// must hold a whole segment, or the client stalls, so the loopback's buffers stay larger.
-fn limit_receive_buffer(stream: &TcpStream, bytes: usize) {
-    let socket = SockRef::from(stream);
-    let limit = |segment_bytes| socket.set_recv_buffer_size(bytes.max(segment_bytes as usize));
-    if let Err(error) = socket.tcp_mss().and_then(limit) {
-        log::debug!("could not limit a receive buffer: {error}");
-    }
-}
-
-fn keep_alive(stream: &TcpStream) {
-    let probes =
-        TcpKeepalive::new().with_time(KEEPALIVE_INTERVAL).with_interval(KEEPALIVE_INTERVAL);
-    if let Err(error) = SockRef::from(stream).set_tcp_keepalive(&probes) {
-        log::debug!("could not enable TCP keepalive: {error}");
-    }
-}
-
 /// Performs the TLS handshake. A client that sends plain HTTP gets a 400 that explains why.
-async fn shake_hands(mut stream: TcpStream, tls: Arc<ServerConfig>) -> io::Result<Stream> {
+async fn tls_handshake(mut stream: TcpStream, tls: Arc<ServerConfig>) -> io::Result<Stream> {
     const REFUSAL: &[u8] = b"HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\
         Gryadka-Needs-Tls: 1\r\nContent-Type: text/plain\r\nContent-Length: 43\r\n\r\n\
         This listener speaks TLS: ask it by https.\n";
@@ -392,17 +375,4 @@ async fn shake_hands(mut stream: TcpStream, tls: Arc<ServerConfig>) -> io::Resul
         Ok(Stream::Right(Box::new(stream)))
     };
     timeout(TLS_TIMEOUT, shaken).await.unwrap_or(Err(io::ErrorKind::TimedOut.into()))
-}
-
-/// Sets the socket options that send each response immediately, and that close a connection whose
-/// peer has stopped reading.
-fn prepare(stream: &TcpStream) {
-    let socket = SockRef::from(stream);
-    let prepared = socket
-        .set_tcp_nodelay(true)
-        .and_then(|()| socket.set_tcp_user_timeout(Some(http::SEND_TIMEOUT)))
-        .and_then(|()| socket.set_tcp_notsent_lowat(UNSENT_BYTES));
-    if let Err(error) = prepared {
-        log::debug!("a connection without its options: {error}");
-    }
 }

@@ -8,6 +8,7 @@
 //! | `ports` | binds the endpoints of `gryadka-etcd` |
 //! | `accept` | accepts sockets and hands each to a thread |
 //! | `dispatch` | begins TLS and chooses the protocol |
+//! | `socket_options` | sets the TCP options of a connection |
 //! | `http1` | the HTTP/1 server and its checks |
 //! | `relay` | forwards non-gRPC requests from HTTP/2 to that server |
 //! | `etcd`, `hosts` | the listeners of `gryadka-etcd` |
@@ -21,6 +22,7 @@ mod hosts;
 mod http1;
 mod ports;
 mod relay;
+mod socket_options;
 mod sockets;
 
 use std::io;

@@ -77,7 +77,7 @@ async fn a_listing_goes_on_as_long_as_pages_come() {
     }
     let started = Instant::now();
     assert_eq!(list(&service).await, Ok(6));
-    assert!(started.elapsed() > Service::TIMEOUT, "{:?}", started.elapsed());
+    assert!(started.elapsed() > Service::REQUEST_TIMEOUT, "{:?}", started.elapsed());
 }
 
 #[actix::test]

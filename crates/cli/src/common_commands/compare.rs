@@ -36,7 +36,7 @@ pub enum Operand {
 
 impl Operand {
     /// The default timeout of a request.
-    pub const TIMEOUT: Duration = Server::TIMEOUT;
+    pub const REQUEST_TIMEOUT: Duration = Server::REQUEST_TIMEOUT;
 
     /// Chooses a member that has responded to [`ClusterHandle::check`].
     pub fn member_of(cluster: &ClusterHandle, security: Security) -> Operand {

@@ -18,7 +18,7 @@ use self::listeners::{HostNames, Listeners};
 use crate::deployment::Deployment;
 
 /// The default timeout of a request.
-pub const TIMEOUT: Duration = Duration::from_secs(3);
+pub const DEFAULT_REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// The highest timeout that a variable or a client may ask for.
 pub const MAX_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -39,7 +39,7 @@ pub struct NodeConfig {
     pub client_tls: Option<Tls>,
     /// The certificates of the peer endpoints in `listeners`.
     pub peer_tls: Option<Tls>,
-    /// Replaces the default [`TIMEOUT`].
+    /// Replaces the default [`DEFAULT_REQUEST_TIMEOUT`].
     pub request_timeout: Option<Duration>,
     /// A limit that the process cannot see itself, such as that of all pods of a Kubernetes node.
     pub memory_limit_bytes: Option<u64>,
@@ -81,6 +81,9 @@ pub struct MemberConfig {
     pub empty_cluster: Option<ClusterId>,
     /// Whether there are other initial members, if the operator lists them without IDs.
     pub lists_others: Option<bool>,
+    /// Whether the start fails if the member began as a cluster of one and now lists others.
+    /// Otherwise it starts, and rejects writes.
+    pub exits_if_wrongly_alone: bool,
     /// Instructions for replacing this member, for error messages.
     pub replacement: Option<String>,
     /// A line for the log, for whenever the member loses its quorum.

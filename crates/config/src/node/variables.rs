@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{MAX_TIMEOUT, NodeConfig, TIMEOUT};
+use super::{DEFAULT_REQUEST_TIMEOUT, MAX_TIMEOUT, NodeConfig};
 use crate::deployment::reported_version::ReportedVersion;
 
 impl NodeConfig {
@@ -52,9 +52,9 @@ impl Variables<'_> {
 
 fn parse_timeout(text: &str) -> Result<Duration, String> {
     let timeout = parse_duration(text)?;
-    match (TIMEOUT..=MAX_TIMEOUT).contains(&timeout) {
+    match (DEFAULT_REQUEST_TIMEOUT..=MAX_TIMEOUT).contains(&timeout) {
         true => Ok(timeout),
-        false => Err(format!("expected {TIMEOUT:?} to {MAX_TIMEOUT:?}")),
+        false => Err(format!("expected {DEFAULT_REQUEST_TIMEOUT:?} to {MAX_TIMEOUT:?}")),
     }
 }
 

@@ -212,10 +212,10 @@ fn get(url: &str, path: &str) -> Option<Value> {
 
 /// Sends a GET, and returns the body if the status is 200. HTTP/1.0 avoids a chunked body.
 fn get_text(url: &str, path: &str) -> Option<String> {
-    const TIMEOUT: Duration = Duration::from_secs(2);
+    const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
     let host = os::address::Address::parse(url)?.authority();
-    let mut stream = TcpStream::connect_timeout(&host.parse().ok()?, TIMEOUT).ok()?;
-    stream.set_read_timeout(Some(TIMEOUT)).ok()?;
+    let mut stream = TcpStream::connect_timeout(&host.parse().ok()?, PROBE_TIMEOUT).ok()?;
+    stream.set_read_timeout(Some(PROBE_TIMEOUT)).ok()?;
     write!(stream, "GET {path} HTTP/1.0\r\nHost: {host}\r\nConnection: close\r\n\r\n").ok()?;
     let mut answer = String::new();
     stream.read_to_string(&mut answer).ok()?;

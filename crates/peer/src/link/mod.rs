@@ -4,6 +4,10 @@
 //! Calls collect while earlier batches are in flight, so batches grow with the load and a lone call
 //! is not delayed. Every call ends with a reply or an error, unless fault injection drops it: then,
 //! as on a real network, the caller is not notified.
+//!
+//! A call passes `send`, `send_gathered`, `begin_batch`, `exchange` and `deliver`. To *gather* is
+//! to let other ready tasks add their calls before a batch leaves. A destination's *distance* is
+//! its round-trip time without load.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -21,62 +25,8 @@ use service::node::round_trips::{Meter, unexplained};
 use tokio::time::sleep;
 use window::Window;
 
+pub use self::destination::{CallResult, Destination};
 use super::batch::MAX_BATCH_CALLS;
-
-/// A call's ID, and its reply or error.
-pub type CallResult<CallId, Reply> = (CallId, Result<Reply, RpcError>);
-
-/// The other end of a link: its message types, its transport, and the delivery of results.
-pub trait Destination: 'static {
-    /// The ID by which the caller matches a reply to its call.
-    type CallId: 'static;
-    /// A request.
-    type Call: 'static;
-    /// The response to a call.
-    type Reply: 'static;
-
-    /// Whether requests with large values get later deadlines if this destination is slow or far.
-    const EXTENDS_DEADLINES: bool = false;
-
-    /// The base URL of the destination's peer listener, or `None` if it is on this node.
-    fn url(&self) -> Option<&str>;
-
-    /// Whether the calls come from clients, so that waiting briefly for more is worthwhile.
-    fn gathers(&self) -> bool;
-
-    /// Whether batches wait for the destination's fsync, which later batches could share.
-    fn awaits_syncs(&self) -> bool {
-        false
-    }
-
-    /// Whether to avoid new connections, because their handshakes would worsen an overload.
-    fn spares_handshakes(&self) -> bool {
-        false
-    }
-
-    /// An upper bound on the call's size in a batch, in bytes.
-    fn size_bytes(call: &Self::Call) -> usize;
-
-    /// The batch timeout that a call needs after it has `waited` in the queue. `None` if the call
-    /// has waited too long to be sent.
-    fn timeout(&self, call_id: &Self::CallId, waited: Duration) -> Option<Duration>;
-
-    /// Sends a batch of calls whose total size is `bytes`, and waits for the replies. They are in
-    /// the order of the calls, and the last ones may be missing.
-    fn exchange(
-        &self,
-        calls: Vec<Self::Call>,
-        bytes: usize,
-        timeout: Duration,
-    ) -> impl Future<Output = Result<Vec<Self::Reply>, RpcError>>;
-
-    /// Delivers the results to the callers.
-    fn end(&self, ended: Vec<CallResult<Self::CallId, Self::Reply>>);
-
-    /// Discards a call that fault injection has dropped, or whose reply it has dropped. The caller
-    /// is not notified, and waits for its own timeout.
-    fn forget(&self, call_id: Self::CallId);
-}
 
 /// The longest that a call sent with `may_wait` is held back to fill a batch.
 const LONGEST_WAIT: Duration = Duration::from_millis(3);
@@ -120,8 +70,7 @@ struct Shared<D: Destination> {
 }
 
 struct State<D: Destination> {
-    /// The waiting calls, each with the time at which it was submitted.
-    queue: VecDeque<(Instant, D::CallId, D::Call)>,
+    queue: VecDeque<QueuedCall<D>>,
     /// When the queued calls must be sent.
     due: Option<Instant>,
     /// How many calls fault injection is delaying before they enter the queue.
@@ -141,11 +90,19 @@ struct State<D: Destination> {
     warning: RepeatedWarning,
 }
 
-struct Next<D: Destination> {
+struct QueuedCall<D: Destination> {
+    submitted_at: Instant,
+    id: D::CallId,
+    call: D::Call,
+}
+
+/// The calls that were taken from the queue for one batch.
+struct OutgoingBatch<D: Destination> {
     call_ids: Vec<D::CallId>,
     calls: Vec<D::Call>,
     bytes: usize,
     timeout: Duration,
+    /// The calls that have timed out in the queue, and fail instead of being sent.
     too_old: Vec<D::CallId>,
 }
 
@@ -208,14 +165,14 @@ impl<D: Destination> Link<D> {
     /// urgent call or after 3 ms, and a congested link rejects it.
     pub fn send(&self, call_id: D::CallId, call: D::Call, may_wait: bool) {
         let now = Instant::now();
-        self.give_up_old(now);
+        self.fail_old_calls(now);
         let Shared { destination, chaos, state, .. } = &*self.0;
         let mut state = state.borrow_mut();
         state.silent_since.get_or_insert(now);
         let is_shed = may_wait && state.window.is_congested(state.queue.len());
         match chaos.call_delivery(destination.url()) {
             Delivery::Deliver if state.queue.len() < MAX_QUEUE && !is_shed => {
-                state.queue.push_back((now, call_id, call));
+                state.queue.push_back(QueuedCall { submitted_at: now, id: call_id, call });
                 self.send_soon(&mut state, now, may_wait);
             }
             Delivery::Delay(after) if state.delayed < MAX_QUEUE => {
@@ -223,7 +180,7 @@ impl<D: Destination> Link<D> {
                 self.later(after, move |link| {
                     let mut state = link.0.state.borrow_mut();
                     state.delayed -= 1;
-                    state.queue.push_back((now, call_id, call));
+                    state.queue.push_back(QueuedCall { submitted_at: now, id: call_id, call });
                     link.send_soon(&mut state, Instant::now(), false);
                 });
             }
@@ -236,12 +193,12 @@ impl<D: Destination> Link<D> {
     }
 
     /// Fails the queued calls that have waited too long, which a stuck link would otherwise keep.
-    fn give_up_old(&self, now: Instant) {
+    fn fail_old_calls(&self, now: Instant) {
         let (mut state, mut too_old) = (self.0.state.borrow_mut(), Vec::new());
-        while let Some((since, waiting, _)) = state.queue.front()
-            && self.0.destination.timeout(waiting, now.saturating_duration_since(*since)).is_none()
+        while let Some(QueuedCall { submitted_at: at, id, .. }) = state.queue.front()
+            && self.0.destination.timeout(id, now.saturating_duration_since(*at)).is_none()
         {
-            too_old.extend(state.queue.pop_front().map(|(_, call_id, _)| call_id));
+            too_old.extend(state.queue.pop_front().map(|it| it.id));
         }
         if state.queue.is_empty() {
             state.due = None;
@@ -292,7 +249,7 @@ impl<D: Destination> Link<D> {
     }
 
     /// Takes the next batch and counts it as in flight, or returns `None` if none may be sent now.
-    fn begin_batch(&self) -> Option<Next<D>> {
+    fn begin_batch(&self) -> Option<OutgoingBatch<D>> {
         while !self.0.state.borrow().queue.is_empty() {
             let now = Instant::now();
             let mut next = self.next_batch(now)?;
@@ -303,7 +260,7 @@ impl<D: Destination> Link<D> {
                 let mut state = self.0.state.borrow_mut();
                 state.window.begin(now);
                 state.calls_in_flight += next.calls.len();
-                // A call that overlaps an earlier batch has company too.
+                // A call that overlaps an earlier batch has not arrived singly either.
                 let calls = state.calls_in_flight;
                 state.gatherer.note(calls);
                 return Some(next);
@@ -313,8 +270,8 @@ impl<D: Destination> Link<D> {
     }
 
     /// Sends a batch and delivers its results. The future is boxed, as spawning copies it.
-    fn exchange(&self, batch: Next<D>) -> LocalBoxFuture<'static, ()> {
-        let (link, Next { call_ids, calls, bytes, timeout, .. }) = (self.clone(), batch);
+    fn exchange(&self, batch: OutgoingBatch<D>) -> LocalBoxFuture<'static, ()> {
+        let (link, OutgoingBatch { call_ids, calls, bytes, timeout, .. }) = (self.clone(), batch);
         Box::pin(async move {
             let began = Instant::now();
             let result = link.0.destination.exchange(calls, bytes, timeout).await;
@@ -332,16 +289,16 @@ impl<D: Destination> Link<D> {
             }
             drop(state);
             match result {
-                Ok(replies) => link.take_in(call_ids, replies),
+                Ok(replies) => link.deliver(call_ids, replies),
                 Err(why) => link.fail(call_ids, why),
             }
             link.send_gathered(&mut link.0.state.borrow_mut());
         })
     }
 
-    /// Takes the next batch from the queue, if the queue is due or full and the window has room. If
+    /// Takes the next batch from the queue, if the queue is due or full and the window is open. If
     /// the window opens later, it sets a timer. During an overload it adds no TLS connection.
-    fn next_batch(&self, now: Instant) -> Option<Next<D>> {
+    fn next_batch(&self, now: Instant) -> Option<OutgoingBatch<D>> {
         let mut state = self.0.state.borrow_mut();
         let is_due = state.due.is_some_and(|due| due <= now);
         let is_full = state.queue.len() >= MAX_BATCH_CALLS;
@@ -362,20 +319,22 @@ impl<D: Destination> Link<D> {
         let count = state.queue.len().min(state.window.calls());
         let (call_ids, calls, too_old) =
             (Vec::with_capacity(count), Vec::with_capacity(count), Vec::new());
-        let mut next = Next { call_ids, calls, bytes: 0, timeout: Duration::ZERO, too_old };
+        let mut next =
+            OutgoingBatch { call_ids, calls, bytes: 0, timeout: Duration::ZERO, too_old };
         while next.calls.len() < count {
-            let Some(bytes) = state.queue.front().map(|(.., it)| D::size_bytes(it)) else { break };
+            let Some(bytes) = state.queue.front().map(|it| D::size_bytes(&it.call)) else { break };
             if !next.calls.is_empty() && !state.window.fits(next.bytes, bytes) {
                 break;
             }
-            let (since, call_id, call) = state.queue.pop_front().expect("it was just seen");
-            let Some(timeout) = self.0.destination.timeout(&call_id, now - since) else {
-                next.too_old.push(call_id);
+            let QueuedCall { submitted_at, id, call } =
+                state.queue.pop_front().expect("it was just seen");
+            let Some(timeout) = self.0.destination.timeout(&id, now - submitted_at) else {
+                next.too_old.push(id);
                 continue;
             };
             next.timeout = next.timeout.max(timeout);
             next.bytes += bytes;
-            next.call_ids.push(call_id);
+            next.call_ids.push(id);
             next.calls.push(call);
         }
         if state.queue.is_empty() {
@@ -385,7 +344,7 @@ impl<D: Destination> Link<D> {
     }
 
     /// Delivers the replies of a batch, unless fault injection delays or drops them.
-    fn take_in(&self, call_ids: Vec<D::CallId>, replies: Vec<D::Reply>) {
+    fn deliver(&self, call_ids: Vec<D::CallId>, replies: Vec<D::Reply>) {
         let Shared { name, destination, chaos, state, .. } = &*self.0;
         if let Some(name) = name {
             state.borrow_mut().warning.end(name);
@@ -428,6 +387,7 @@ impl<D: Destination> Clone for Link<D> {
     }
 }
 
+mod destination;
 mod latency;
 pub(crate) mod resend;
 pub(crate) mod stall;

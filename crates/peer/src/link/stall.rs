@@ -3,6 +3,10 @@
 //! `Transfers` tracks one link's requests. After a request times out, the link may keep *listening*
 //! for its response. If that still comes, later requests to the node get more time (an
 //! *allowance*).
+//!
+//! Start at `Transfer::wait`. *Progress* means that TCP has moved bytes of a request or its
+//! response, and `silent_from` is the time of the latest progress. A node counts as *overloaded*
+//! after a late response or a late local timer.
 
 use std::cell::{Cell, RefCell};
 use std::future::ready;

@@ -55,7 +55,11 @@ async fn a_call_that_may_wait_goes_after_all_before_it_were_given_up() {
     let (sender, mut answered) = mpsc::unbounded_channel();
     let link = Link::new(&Context::default(), None, Answering(sender), Chaos::default());
     // One became due while no batch could go.
-    link.0.state.borrow_mut().queue.push_back((Instant::now(), false, ()));
+    link.0.state.borrow_mut().queue.push_back(QueuedCall {
+        submitted_at: Instant::now(),
+        id: false,
+        call: (),
+    });
     link.0.state.borrow_mut().due = Some(Instant::now());
     link.send(true, (), true);
     drop(link);

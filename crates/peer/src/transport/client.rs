@@ -3,6 +3,10 @@
 //! If a response is overdue, it may send *copies* of the batch on new connections. A batch that
 //! must not be served twice needs a *ticket* for that: a session ID from the receiver and a
 //! sequence number, by which the receiver recognizes duplicates.
+//!
+//! Start at `PeerClient::exchange`. Each response also shows which *wire version* (format of
+//! messages) the other node reads, and its *responder*: whether the expected node is at that
+//! address. The pool closes its connections if another one is.
 
 use std::cell::{Cell, RefCell};
 use std::future::{pending, poll_fn};
@@ -73,6 +77,7 @@ struct ClockProbe {
     reading: Cell<Option<ClockReading>>,
 }
 
+/// What a client needs to send copies of overdue batches.
 struct Copies {
     needs_ticket: bool,
     resender: Resender,
@@ -89,8 +94,15 @@ struct Post<'a> {
     body: &'a Bytes,
     timeout: Duration,
     opens_session: bool,
-    /// Set only for a copy: the pool to connect with, and the counter of the copies sent.
-    copy: Option<(&'a Pool, &'a Cell<u32>)>,
+    /// `None` for the original.
+    copy: Option<AsCopy<'a>>,
+}
+
+#[derive(Clone, Copy)]
+struct AsCopy<'a> {
+    pool: &'a Pool,
+    /// Counts the copies of this batch that were sent.
+    sent: &'a Cell<u32>,
 }
 
 /// Why a batch got no replies. The variants tell whether it may have been served.
@@ -164,15 +176,15 @@ impl PeerClient {
     pub async fn exchange(&self, batch: &Batch) -> Result<BatchReplies, RpcError> {
         let version = self.version.get();
         let began = Instant::now();
-        let mut result = self.exchange_in(version, batch).await;
+        let mut result = self.exchange_in_version(version, batch).await;
         if let Err(Failure::NotSent(why) | Failure::Unread(why)) = &result
             && schemes::learn(&self.url, why)
         {
-            result = self.exchange_in(version, batch).await;
+            result = self.exchange_in_version(version, batch).await;
         }
         let offered = self.version.get();
         if offered != version && matches!(result, Err(Failure::Unread(_))) {
-            result = self.exchange_in(offered, batch).await;
+            result = self.exchange_in_version(offered, batch).await;
         }
         match &result {
             Ok(replies) => {
@@ -213,7 +225,11 @@ impl PeerClient {
         self.pool.report(responder);
     }
 
-    async fn exchange_in(&self, version: u8, batch: &Batch) -> Result<BatchReplies, Failure> {
+    async fn exchange_in_version(
+        &self,
+        version: u8,
+        batch: &Batch,
+    ) -> Result<BatchReplies, Failure> {
         let timeout = Duration::from_millis(batch.timeout_ms.into());
         let body = Bytes::from(encode_in(version, batch));
         // Send with copies if the batch needs no ticket, or a ticket is free. Otherwise, or if the
@@ -267,7 +283,8 @@ impl PeerClient {
                 return None;
             }
             let transfer = self.transfers.begin_copy();
-            let sending = self.send(Post { copy: Some((pool, &sent)), ..post }, &transfer);
+            let sending =
+                self.send(Post { copy: Some(AsCopy { pool, sent: &sent }), ..post }, &transfer);
             let (mut sending, mut is_counted) = (Box::pin(sending), false);
             let counting = poll_fn(|context| {
                 let result = sending.as_mut().poll(context);
@@ -322,8 +339,10 @@ impl PeerClient {
 
     /// Sends one request. Its timeout begins once there is a connection.
     async fn send(&self, post: Post<'_>, transfer: &Transfer<'_>) -> Result<BatchReplies, Failure> {
-        let (url, pool) =
-            (schemes::choose(&self.context, &self.url), post.copy.map_or(&*self.pool, |it| it.0));
+        let (url, pool) = (
+            schemes::choose(&self.context, &self.url),
+            post.copy.map_or(&*self.pool, |it| it.pool),
+        );
         let connection = match pool.take_idle(&url, transfer.progress()) {
             Some(connection) => connection,
             None => Box::pin(connect(&self.context, pool, &url, transfer))
@@ -336,7 +355,7 @@ impl PeerClient {
         if post.opens_session {
             request.add_header(SESSION_HEADER, "new");
         }
-        if let Some((_, sent)) = post.copy {
+        if let Some(AsCopy { sent, .. }) = post.copy {
             sent.set(sent.get() + 1);
             request.close_connection();
         }

@@ -25,7 +25,8 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use crate::core::Core;
-use crate::transport::reachability::{UNREACHED_ELECTIONS, is_quorum};
+use crate::transport::quorum_check::UNREACHED_ELECTIONS;
+use crate::transport::reachability::is_quorum;
 
 /// The total bytes that TTL refreshes in flight may write to a full disk. A larger one runs alone.
 const REFRESH_BYTES: u32 = 1 << 20;

@@ -2,6 +2,11 @@
 //!
 //! openraft calls back through three adapters: `storage/log_store.rs`, `storage/machine_adapter.rs`
 //! and `transport/network.rs`.
+//!
+//! The methods are thin wrappers in three groups: those that observe the algorithm, those that pass
+//! it other replicas' messages, and those that start an action. They convert openraft's errors, so
+//! that a caller can distinguish a proposal that was not appended from one whose outcome is
+//! unknown. *Metrics* are openraft's snapshot of its own state, not those of Prometheus.
 
 mod config;
 

@@ -26,7 +26,7 @@ use crate::storage::log::SharedLog;
 use crate::storage::snapshot::Blocking;
 use crate::support::watch;
 use crate::transport::peers::OwnPeers;
-use crate::transport::reachability::QuorumCheck;
+use crate::transport::quorum_check::QuorumCheck;
 use crate::types::generations::ReplicaGenerations;
 use crate::types::reports::Position;
 use crate::types::{Metrics, position_of};

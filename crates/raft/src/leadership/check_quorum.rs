@@ -38,7 +38,8 @@ use super::placement::transfers::Placement;
 use crate::capacity::Capacity;
 use crate::core::Core;
 use crate::message::{Call, Lane, Probed, Reply};
-use crate::transport::reachability::{UNREACHED_ELECTIONS, is_quorum};
+use crate::transport::quorum_check::UNREACHED_ELECTIONS;
+use crate::transport::reachability::is_quorum;
 use crate::trust::Trust;
 use crate::types::{Metrics, elapsed_since};
 

@@ -28,7 +28,7 @@ use crate::transport::connections::{Connection, Connections};
 use crate::transport::election_order::ElectionOrder;
 use crate::transport::network::Network;
 use crate::transport::peers::OwnPeers;
-use crate::transport::reachability::QuorumCheck;
+use crate::transport::quorum_check::QuorumCheck;
 use crate::types::{TransferRequest, Vote, VoteResponse};
 
 /// The pause between the two probes that must both fail before a leader counts as dead. It is long

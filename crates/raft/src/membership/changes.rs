@@ -5,6 +5,10 @@
 //! changes meanwhile, unless its [`Admission`] leaves that to an operator. Voters change through
 //! joint consensus (§6). A member that is removed no longer hears from the leader. It asks its
 //! peers, and learns of its removal from one that has applied it.
+//!
+//! Start at `change_members`. A change that would be unsafe, or that contradicts the membership,
+//! ends as a `conflict`. *Retired* IDs are those of removed members. A member has a *nonce*, the
+//! random ID of its store, once it has started.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

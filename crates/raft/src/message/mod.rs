@@ -2,32 +2,36 @@
 //! *nonce* is a random number that identifies a member's store, and a *generation* is a version of
 //! that store, by which an outdated copy is detected. Section numbers (§) refer to the Raft paper,
 //! unless they name the dissertation.
+//!
+//! A member's *profile* is its name and client URL, and it *publishes* that and its nonce through
+//! the Raft log. A replica *participates* once it votes and acknowledges entries. Variants are sent
+//! by their position, so their order must not change.
 
 mod encoding;
 mod raft_rpcs;
 mod request;
+mod size;
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 
 use bytes::Bytes;
 use identity::generation::Generation;
 use identity::{ClusterId, Nonce, Raise, ReplicaId};
 use kv::v2::Indexed;
 use kv::{Key, KeyResponse, LogPosition, RequestError, Submission};
-use postcard::ser_flavors::Flavor;
 use serde::{Deserialize, Serialize};
 
-use crate::format::{self, Formatted};
+use crate::format;
 use crate::types::command::Output;
 use crate::types::generations::KnownGenerations;
 use crate::types::{
-    AppendRequest, Entry, Publication, Published, SnapshotMeta, StoredMembership, TransferError,
+    AppendRequest, Publication, Published, SnapshotMeta, StoredMembership, TransferError,
     TransferRequest, Vote, VoteResponse,
 };
 
 pub use raft_rpcs::{AppendResponse, VoteRequest};
 pub use request::{LeadershipCall, PeerRequest, PeerResponse, TokenId};
+pub use size::entry_bytes;
 
 /// A request from one replica to another.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -315,49 +319,7 @@ impl Lane {
     }
 }
 
-/// Estimates the size of a message, both in a batch and in memory. It counts the length of strings
-/// and values, plus a fixed amount per number, since a small number may decode into a larger item.
-struct Size(usize);
-
-const NUMBER_BYTES: usize = 16;
-
-impl Flavor for Size {
-    type Output = usize;
-    type PushError = Infallible;
-    type FinalizeError = Infallible;
-
-    fn try_push(&mut self, byte: u8) -> Result<(), Infallible> {
-        // A number ends with its only byte that lacks the high bit.
-        self.0 += if byte < 0x80 { 1 + NUMBER_BYTES } else { 1 };
-        Ok(())
-    }
-
-    fn try_extend(&mut self, bytes: &[u8]) -> Result<(), Infallible> {
-        self.0 += NUMBER_BYTES + bytes.len();
-        Ok(())
-    }
-
-    fn finalize(self) -> Result<usize, Infallible> {
-        Ok(self.0)
-    }
-}
-
-fn size_bytes(message: &impl Serialize) -> usize {
-    let size = postcard::serialize_with_flavor(message, Size(0));
-    size.expect("messages have no parts that cannot be written")
-}
-
-/// An upper bound on the size of an entry in a message, in bytes.
-pub fn entry_bytes(entry: &Entry) -> usize {
-    size_bytes(&Formatted(entry))
-}
-
 impl Call {
-    /// An upper bound on the size of the call in a batch, in bytes.
-    pub fn size_bytes(&self) -> usize {
-        size_bytes(self)
-    }
-
     /// Whether it forwards the renewal of a lease or a TTL.
     pub fn is_renewal(&self) -> bool {
         matches!(self, Call::Execute { request: PeerRequest::Write { command, .. }, .. }
@@ -370,13 +332,6 @@ impl Call {
         use Call::{Announce, Hello, Identify, Join, Probe};
         matches!(self, Identify | Join(_) | Hello | Probe | Announce(_))
             || matches!(self, Call::Execute { request: PeerRequest::Repair(_), .. })
-    }
-}
-
-impl Reply {
-    /// An upper bound on the size of the reply in a batch, in bytes.
-    pub fn size_bytes(&self) -> usize {
-        size_bytes(self)
     }
 }
 

@@ -3,6 +3,12 @@
 //!
 //! A command is *awaited* if a client of this replica waits for its output. Other commands return
 //! none, so a plain set need not read the old record.
+//!
+//! Start at `Application::apply_with`. The v2 keys change through `rows`, and the v3 keys through
+//! `v3`. The *v2 index* counts the changes of v2 keys. A *claim* marks a command that this replica
+//! has forwarded to the leader, and whose output it takes from its own log. The *restore mark* says
+//! which restore is in progress, if any, and so which commands are *admitted*. A *nonce* is the
+//! random number that identifies a member's store.
 
 use std::sync::Arc;
 

@@ -9,6 +9,7 @@ mod message_size;
 pub mod network;
 pub mod peers;
 pub mod pipeline;
+pub mod quorum_check;
 pub mod reachability;
 pub mod snapshot_sender;
 pub mod thrifty;

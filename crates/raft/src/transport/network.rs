@@ -1,6 +1,10 @@
 //! Implements openraft's network traits on top of `Peers`. `Network` creates a `LaneClient`, which
-//! is an RPC client, for each target replica and lane (class of traffic: entries, control,
-//! snapshots).
+//! is an RPC client, for each target replica and *lane* (class of traffic: entries, control,
+//! snapshots). Start at the `RaftNetworkV2` implementation, whose methods openraft calls.
+//!
+//! The client also applies rules that openraft lacks. A leader that has lost its quorum is
+//! *silent*: it sends no entries or heartbeats. `Thrifty` delays and merges the messages that no
+//! commit waits for. Entries that a snapshot has *covered* are not sent again.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -22,7 +26,8 @@ use super::election_order::ElectionOrder;
 use super::message_size::MessageSizer;
 use super::peers::{OwnPeers, RpcError};
 use super::pipeline::{Follower, Pipeline};
-use super::reachability::{DISTANT, QuorumCheck};
+use super::quorum_check::QuorumCheck;
+use super::reachability::DISTANT;
 use super::snapshot_sender::{Sender, send_snapshot};
 use super::thrifty::{Append, Thrifty};
 use super::url_changes::UrlChanges;

@@ -170,7 +170,7 @@ mod tests {
     use futures::poll;
 
     use super::*;
-    use crate::node::context::TIMEOUT;
+    use crate::node::context::DEFAULT_REQUEST_TIMEOUT;
 
     #[tokio::test(start_paused = true)]
     async fn a_command_waits_for_a_permit_and_that_counts_towards_its_timeout() {
@@ -201,7 +201,9 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_client_can_only_lengthen_a_timeout_and_only_so_far() {
         let admitter = Admitter::new(Arc::default());
-        for (wait, timeout) in [(Duration::ZERO, TIMEOUT), (Duration::MAX, MAX_TIMEOUT)] {
+        for (wait, timeout) in
+            [(Duration::ZERO, DEFAULT_REQUEST_TIMEOUT), (Duration::MAX, MAX_TIMEOUT)]
+        {
             assert_eq!(admitter.admit_refresh().await.unwrap().extended_to(wait).timeout, timeout);
         }
     }
@@ -212,7 +214,7 @@ mod tests {
         let _commands = Vec::from_iter(std::iter::from_fn(|| admitter.try_admit_command(0)));
         let mut refreshes = Vec::new();
         while let Ok(admission) = admitter.admit_refresh().await {
-            assert_eq!(admission.timeout, TIMEOUT);
+            assert_eq!(admission.timeout, DEFAULT_REQUEST_TIMEOUT);
             refreshes.push(admission);
         }
         assert_eq!(refreshes.len(), MAX_COMMANDS);

@@ -109,8 +109,8 @@ impl Memory {
             setting,
             limit_bytes: 0.into(),
             // Requests are copied too, but `resize` also throttles them by the free memory.
-            requests: budget("requests").share_of(&total, 6).with_room_for_small().into(),
-            backlog: share("backlog").with_room_for_small().into(),
+            requests: budget("requests").share_of(&total, 6).with_reserve_for_small().into(),
+            backlog: share("backlog").with_reserve_for_small().into(),
             renewals: share("renewals").into(),
             watch_requests: share("watch_requests").into(),
             peers: copied("peers").into(),

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, SystemTime};
 
 use config::NodeConfig;
-pub use config::{MAX_TIMEOUT, TIMEOUT};
+pub use config::{DEFAULT_REQUEST_TIMEOUT, MAX_TIMEOUT};
 use kv::RequestError;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
@@ -118,7 +118,7 @@ impl Context {
 
     /// How long a command may take.
     pub fn timeout(&self) -> Duration {
-        self.config.request_timeout.unwrap_or(TIMEOUT)
+        self.config.request_timeout.unwrap_or(DEFAULT_REQUEST_TIMEOUT)
     }
 
     /// How long a command with a value of this size may take.

@@ -59,7 +59,7 @@ impl Service {
     /// The maximum number of concurrent listings. Each may hold tens of MiB.
     const MAX_LISTINGS: usize = admission::MAX_LISTINGS;
     /// How long a command may take by default, and each page of a listing.
-    pub const TIMEOUT: Duration = context::TIMEOUT;
+    pub const REQUEST_TIMEOUT: Duration = context::DEFAULT_REQUEST_TIMEOUT;
 
     pub fn new(backend: Backend, admitter: Arc<Admitter>) -> Self {
         Service {

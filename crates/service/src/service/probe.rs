@@ -55,7 +55,7 @@ impl Service {
         match self.quorum.outage() {
             Some(lag) => self.check_quorum(RECOVERY_TIMEOUT).await.map_err(|_| lag.into()),
             None if self.quorum.is_serving() => Ok(()),
-            None => self.check_quorum(Self::TIMEOUT).await,
+            None => self.check_quorum(Self::REQUEST_TIMEOUT).await,
         }
     }
 }
@@ -71,7 +71,7 @@ impl ProbeTarget for Service {
         match self.raft() {
             // Unlike a read, this check passes on a replica that is merely busy.
             Some(raft) => raft.replica().check_progress().await,
-            None => self.check_quorum(Self::TIMEOUT).await.map_err(Lag::Unconfirmed),
+            None => self.check_quorum(Self::REQUEST_TIMEOUT).await.map_err(Lag::Unconfirmed),
         }
     }
 

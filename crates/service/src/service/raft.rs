@@ -9,7 +9,7 @@ use raft::{ChangeError, Changed, MemberChange, Replica, ReplicaId, State};
 
 use crate::consensus::raft_loop::{Task, name_silent};
 use crate::limits::admission::{Admission, Admitter};
-use crate::node::context::TIMEOUT;
+use crate::node::context::DEFAULT_REQUEST_TIMEOUT;
 use crate::v2::raft_keyspace::ReplicaKeyspace;
 use crate::v3::V3;
 
@@ -83,7 +83,7 @@ impl RaftBackend {
 
     pub async fn raise(&self, raise: Raise) -> Result<(), ChangeError> {
         let _admitted = self.admitter.admit(0).await?;
-        self.keys.raft.ask(TIMEOUT, |reply| Task::Raise(raise, reply)).await?
+        self.keys.raft.ask(DEFAULT_REQUEST_TIMEOUT, |reply| Task::Raise(raise, reply)).await?
     }
 
     /// Waits until the replica has applied every acknowledged write.

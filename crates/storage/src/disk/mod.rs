@@ -7,6 +7,10 @@
 //!
 //! A disk may hold several *states*, which are copies of the state machine's data. A snapshot is
 //! installed by filling a new state, committing it as the current one, and dropping the old one.
+//!
+//! `Disk` wraps the storage engine, whose handle is called `Log` (not the Raft log). It adds named
+//! maps (`Space`), errors for operators, and the *format stamp*, a stored key that says which
+//! releases can open the store. Reads of a range are in `view.rs`.
 
 mod copy;
 mod format;
@@ -17,10 +21,10 @@ mod shared_values;
 pub(crate) mod staged;
 mod unpacking;
 mod usage;
+mod view;
 pub(crate) mod writes;
 
 use std::io::{self, ErrorKind};
-use std::ops::Bound;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,13 +34,14 @@ use format::{FORMAT, allows_upgraded_log};
 use kv::Key;
 use writes::{STATES, Space, Writes};
 
+pub use self::view::{DiskView, Pairs, behind};
 use super::error::StoreError;
 use super::files::{create_directory, lock_file};
 use super::open_error::{
     OpenError, PRE_LOG_FORMAT, broken_store, failed, is_from_system, unusable,
 };
 use super::shared_account::SharedAccount;
-use crate::engine::{Change, Corruption, Error, Log, RealDirectory, SimulatedDirectory, View};
+use crate::engine::{Change, Corruption, Error, Log, RealDirectory, SimulatedDirectory};
 pub use crate::engine::{Durability, Pair, Usage, Work};
 
 /// The size of the store's segment files. It affects startup time: a node reads the newest one.
@@ -133,13 +138,6 @@ impl Disk {
             Ok(())
         };
         tidy().map_err(broken)
-    }
-
-    /// Returns a view of everything committed, durable or not. If another thread may drop a state,
-    /// read the number that identifies the current state from this view. A number that was read
-    /// elsewhere may name a state that the view lacks.
-    pub fn view(&self) -> DiskView {
-        DiskView(self.0.view())
     }
 
     /// The current value of a key, as a new [view](Disk::view) would return it.
@@ -291,132 +289,6 @@ impl Disk {
         let number = |key: Vec<u8>| key.try_into().ok().map(u32::from_be_bytes);
         self.0.keys(STATES).into_iter().filter_map(number).collect()
     }
-}
-
-/// What a [`Disk`] held at one moment. Later commits don't show in it.
-///
-/// A view keeps the disk space of its data from being reclaimed, so drop it soon.
-///
-/// All of its methods fail when the disk failed before, and panic when asked
-/// for a state that did not exist.
-pub struct DiskView(pub(super) View);
-
-impl DiskView {
-    fn check_state(&self, space: Space) {
-        check_state(space, |state| self.0.contains(STATES, state));
-    }
-
-    /// Reads the value that a key had when the view was taken.
-    pub fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        let value = self.0.get(space.number(), key).map_err(broken)?;
-        if value.is_none() {
-            self.check_state(space);
-        }
-        Ok(value)
-    }
-
-    /// Reads several keys with fewer disk reads than `get` would need. The values may share memory.
-    pub fn get_many(&self, space: Space, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>, StoreError> {
-        self.check_state(space);
-        self.0.get_many(space.number(), keys).map_err(broken)
-    }
-
-    /// The pairs in key order, from `from` up to but excluding `to`, or to the end. The result
-    /// stops before it would exceed `limit_bytes`, but always includes the first pair.
-    /// [`Pairs`] iterates over a whole range.
-    pub fn scan(
-        &self,
-        space: Space,
-        from: &[u8],
-        to: Option<&[u8]>,
-        limit_bytes: usize,
-    ) -> Result<Vec<Pair>, StoreError> {
-        self.check_state(space);
-        let Some(bounds) = bounds(from, to) else { return Ok(Vec::new()) };
-        self.0.scan(space.number(), bounds, limit_bytes).map_err(broken)
-    }
-
-    /// Like `scan`, but it lends each pair to `visit`, until that returns false.
-    pub fn visit(
-        &self,
-        space: Space,
-        from: &[u8],
-        to: &[u8],
-        visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
-    ) -> Result<(), StoreError> {
-        self.check_state(space);
-        self.0.visit(space.number(), (from, to), visit).map_err(broken)
-    }
-
-    /// The first `limit` keys from `from` up to but excluding `to`, without reading their values.
-    pub fn keys(&self, space: Space, from: &[u8], to: &[u8], limit: usize) -> Vec<Vec<u8>> {
-        self.check_state(space);
-        bounds(from, Some(to)).map_or_else(Vec::new, |it| self.0.keys(space.number(), it, limit))
-    }
-
-    /// Calls `visit` with each key from `from` on and its value's length, without reading values.
-    pub fn sizes(&self, space: Space, from: &[u8], visit: impl FnMut(&[u8], usize)) {
-        self.0.sizes(space.number(), from, visit);
-    }
-
-    /// The pair with the highest key.
-    pub fn last(&self, space: Space) -> Result<Option<Pair>, StoreError> {
-        self.check_state(space);
-        self.0.last(space.number()).map_err(broken)
-    }
-}
-
-/// Pairs in the order of their keys, read in pages of bounded size.
-pub struct Pairs<'a> {
-    view: &'a DiskView,
-    space: Space,
-    /// The first key of the next page. `to` is the exclusive end of the whole range.
-    from: Vec<u8>,
-    to: Option<Vec<u8>>,
-    page: std::vec::IntoIter<Pair>,
-}
-
-impl<'a> Pairs<'a> {
-    const PAGE_BYTES: usize = 256 << 10;
-
-    /// Iterates from `from` up to but excluding `to`, or to the end.
-    pub fn new(view: &'a DiskView, space: Space, from: Vec<u8>, to: Option<Vec<u8>>) -> Self {
-        Pairs { view, space, from, to, page: Vec::new().into_iter() }
-    }
-}
-
-impl Iterator for Pairs<'_> {
-    type Item = Result<Pair, StoreError>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        if self.page.as_slice().is_empty() {
-            let to = self.to.as_deref();
-            let page = match self.view.scan(self.space, &self.from, to, Self::PAGE_BYTES) {
-                Ok(page) => page,
-                Err(error) => {
-                    // End the iteration after an error.
-                    self.to = Some(Vec::new());
-                    return Some(Err(error));
-                }
-            };
-            self.from = behind(&page.last()?.0);
-            self.page = page.into_iter();
-        }
-        self.page.next().map(Ok)
-    }
-}
-
-/// The smallest key that is greater than `key`.
-pub fn behind(key: &[u8]) -> Vec<u8> {
-    [key, b"\0"].concat()
-}
-
-type Bounds<'a> = (Bound<&'a [u8]>, Bound<&'a [u8]>);
-
-/// The bounds of a scan, or `None` for an empty range, on which ordered maps would panic.
-fn bounds<'a>(from: &'a [u8], to: Option<&'a [u8]>) -> Option<Bounds<'a>> {
-    let is_empty = to.is_some_and(|to| to <= from);
-    (!is_empty).then(|| (Bound::Included(from), to.map_or(Bound::Unbounded, Bound::Excluded)))
 }
 
 fn check_state(space: Space, contains: impl FnOnce(&[u8]) -> bool) {

@@ -95,7 +95,7 @@ pub fn run(arguments: Arguments) -> ! {
         arguments;
     let timeout =
         arguments.command_timeout.or_else(|| duration_variable("ETCDCTL_COMMAND_TIMEOUT"));
-    let timeout = timeout.unwrap_or(Operand::TIMEOUT);
+    let timeout = timeout.unwrap_or(Operand::REQUEST_TIMEOUT);
     let of_b = credentials.clone().replaced_by(b_cacert, b_cert.zip(b_key), b_user);
     let done = async {
         let operands = [operand(a, credentials, timeout).await, operand(b, of_b, timeout).await];

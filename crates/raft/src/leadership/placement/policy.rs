@@ -14,6 +14,9 @@
 //!
 //! While the preferred member's disk is slow, the leader appends empty entries to see whether it
 //! has recovered, so even an idle cluster writes to disk.
+//!
+//! Start at `Policy::advise`. The *successor* is the best follower to hand over to, and the
+//! *preferred* voter is a fit successor with a higher priority than the leader's.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

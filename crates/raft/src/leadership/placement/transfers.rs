@@ -25,7 +25,8 @@ use crate::state_machine::state::State;
 use crate::storage::log::SharedLog;
 use crate::transport::network::Network;
 use crate::transport::peers::OwnPeers;
-use crate::transport::reachability::{QuorumCheck, is_quorum};
+use crate::transport::quorum_check::QuorumCheck;
+use crate::transport::reachability::is_quorum;
 use crate::transport::thrifty::Thrifty;
 use crate::types::{Membership, Metrics};
 

@@ -2,16 +2,22 @@
 //!
 //! These reads are local, so they may be stale. [`Replica`](crate::Replica) decides when the state
 //! is recent enough for a linearizable read.
+//!
+//! The state has two parts. Its *rows* are the key-value pairs on the disk, and a *record* is the
+//! row of a v2 key. Its `Summary` is the rest, such as the last applied entry and the members. The
+//! storage thread writes the rows, and then calls `advance` with the summary that matches them. A
+//! *capture* is a view of both at one entry, which the members hash to compare their data.
 
 mod memory;
 pub mod replacing;
+mod ttls;
 
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
 
 use identity::{FeatureLevel, RestoreMark};
-use kv::tree::{Countdown, Kind, Lease, Timers};
+use kv::tree::{Kind, Timers};
 use kv::v2::Ttl;
 use kv::{Command, Key, KeyListing, KeyResponse, Record, RequestError, Scope, apply};
 use os::lock;
@@ -231,49 +237,6 @@ impl State {
     /// The status of the latest restore as of the last applied entry. A restore may block clients.
     pub fn restore_mark(&self) -> RestoreMark {
         self.read().summary.restore
-    }
-
-    /// How many keys and directories have a TTL.
-    pub fn ttl_count(&self) -> u64 {
-        self.read().expiry.timers.count() as u64
-    }
-
-    /// The number of expiries applied since the process started.
-    pub fn expired_count(&self) -> u64 {
-        self.read().expiry.expired
-    }
-
-    /// The remaining time of a v2 TTL (`lease`), or its stored time if it has no running timer.
-    pub(crate) fn time_left(&self, kind: Kind, key: &Key, lease: Lease) -> Ttl {
-        let counted = self.read().expiry.timers.get(kind, key, || self.clock.now());
-        let counted = counted.filter(|(index, _)| *index == lease.index);
-        counted.map_or(Ttl::from_millis(lease.remaining_ms), |(_, ttl)| ttl)
-    }
-
-    /// The size of a v2 key or directory in bytes, or `None` if it has no TTL.
-    pub(crate) fn leased_bytes(&self, kind: Kind, key: &Key) -> Option<u64> {
-        self.read().expiry.timers.node_bytes(kind, key)
-    }
-
-    /// The time until the next `Countdown` is due: a command that expires or checkpoints a TTL.
-    pub(crate) fn next_countdown(&self) -> Option<Duration> {
-        self.read().expiry.timers.next_due().map(|due| due.saturating_sub(self.clock.now()))
-    }
-
-    /// Resets each v2 TTL to its stored time. Bumps `countdown_restarts`, so v3 leases restart too.
-    pub(crate) fn restart_countdowns(&self) {
-        let expiry = &mut self.write().expiry;
-        expiry.timers.restart(self.clock.now());
-        expiry.restarts += 1;
-    }
-
-    pub(crate) fn countdown_restarts(&self) -> u64 {
-        self.read().expiry.restarts
-    }
-
-    /// The oldest countdowns that are due.
-    pub(crate) fn due_countdowns(&self, limit: usize) -> Vec<Countdown> {
-        self.read().expiry.timers.due(self.clock.now()).take(limit).collect()
     }
 
     /// Waits until the entry at an index is applied.

@@ -12,10 +12,14 @@
 //!
 //! Writes become durable in the order in which they were made. So the effects of an entry are
 //! durable before its purge is.
+//!
+//! Start at `Store::stage_jobs`. To *stage* a write is to pass it to the disk without a sync. A
+//! *fact* is a named value of metadata, such as the vote or the last purged entry.
 
 mod apply;
 mod install;
 mod offline;
+mod opening;
 mod records;
 mod recovery;
 mod repair_facts;
@@ -33,30 +37,24 @@ mod v3;
 mod v3_tests;
 
 use std::ops::Range;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
-use identity::{ClusterId, Nonce, is_planted};
+use identity::{ClusterId, is_planted};
 use kv::{Cache, Record};
 use os::lock;
-use storage::{Disk, DiskView, Durability, Space, StoreError, Writes};
+use storage::{Disk, Durability, Space, StoreError, Writes};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use self::records::{decode_entry, fact, index_of, key_of, put_fact, read_fact};
 use self::syncer::Staged;
 use super::job::Job;
-use super::log::{CHUNK_BYTES, LogIndex, SharedLog};
-use super::log_sizes::LogSizes;
-use super::log_tail::LogTail;
+use super::log::{CHUNK_BYTES, SharedLog};
 use crate::format::Formatted;
 use crate::state_machine::observer::Observer;
 use crate::state_machine::resident::CachedRows;
-use crate::state_machine::rows::restore_mark;
-use crate::state_machine::state::{Applied, Members, State, Summary};
+use crate::state_machine::state::State;
 use crate::state_machine::sweep::Sweep;
-use crate::state_machine::v3_rows::{Current, broken};
-use crate::support::clock::Clock;
-use crate::types::generations::{ReplicaGenerations, StoredGeneration};
 use crate::types::{Entry, LogId, Vote, level_of};
 
 pub use self::offline::OfflineState;
@@ -77,84 +75,6 @@ pub struct Store {
 }
 
 impl Store {
-    /// Opens the store, and durably advances its generation (the counter that exposes stale copies)
-    /// if due. `drawn` is a random number that tags the generation, and is a new store's nonce.
-    pub fn open(disk: Disk, drawn: Nonce) -> Result<Self, StoreError> {
-        Self::open_with_clock(disk, drawn, Clock::default())
-    }
-
-    /// As [`Store::open`], with the clock that counts TTLs down.
-    pub fn open_with_clock(disk: Disk, drawn: Nonce, clock: Clock) -> Result<Self, StoreError> {
-        Self::open_parts(disk, drawn, clock, true)
-    }
-
-    /// Opens the store. Without `with_v3` that is much quicker, but its v3 keyspace seems empty.
-    fn open_parts(
-        disk: Disk,
-        drawn: Nonce,
-        clock: Clock,
-        with_v3: bool,
-    ) -> Result<Self, StoreError> {
-        let view = disk.view();
-        let kept: StoredGeneration = read_fact(&view, fact::STORE_GENERATION)?.unwrap_or_default();
-        let opened = kept.open(drawn.0);
-        let nonce = read_fact(&view, fact::NONCE)?.unwrap_or(drawn);
-        if opened != kept {
-            let mut writes = Writes::default();
-            put_fact(&mut writes, fact::NONCE, &nonce);
-            put_fact(&mut writes, fact::STORE_GENERATION, &opened);
-            disk.commit(writes, Durability::Now)?;
-        }
-        // Drop the view, or it would keep the key indices of the states dropped below in memory.
-        drop(view);
-        let state_number = unpacking::recover_state(&disk)?;
-        let view = disk.view();
-        let purged: Option<LogId> = read_fact(&view, fact::PURGED)?.map(|Formatted(id)| id);
-        let last = view.last(Space::Log)?.map(|(_, entry)| decode_entry(&entry)).transpose()?;
-        let log = LogIndex {
-            nonce,
-            cluster_record: read_fact(&view, fact::CLUSTER)?,
-            was_converted: view.get(Space::Meta, fact::ORIGIN.as_bytes())?.is_some(),
-            generations: ReplicaGenerations {
-                own: opened.own,
-                known: read_fact(&view, fact::KNOWN)?.unwrap_or_default(),
-                is_mark_due: false,
-            },
-            vote: read_fact(&view, fact::VOTE)?.map(|Formatted(vote)| vote),
-            last: last.map(|entry| entry.log_id).max(purged),
-            purged,
-            tail: LogTail::default(),
-            sizes: read_sizes(&view, purged.map_or(0, |id| id.index + 1)),
-            writing_since: None,
-            staging_since: None,
-            sync_times: Default::default(),
-            synced_at: None,
-        };
-        let applied: Applied = read_fact(&view, fact::APPLIED)?.unwrap_or_default();
-        let members: Members = read_fact(&view, fact::MEMBERS)?.unwrap_or_default();
-        let level = read_fact(&view, fact::LEVEL)?.unwrap_or_default();
-        let mut v3 = mvcc::Machine::default();
-        if with_v3 {
-            v3.load(&Current(&disk, state_number)).map_err(broken)?;
-        }
-        let (members, restore) = (Arc::new(members), restore_mark(&disk, state_number)?);
-        let summary = Summary { applied, members, state_number, level, v3: v3.moment(), restore };
-        drop(view);
-        finish_sweep(&disk, state_number, &mut Cache::new(0))?;
-        let resident = CachedRows::load(&disk, state_number)?;
-        let state = State::new(disk.clone(), summary.clone()).with_clock(clock);
-        let leases = resident.leases().map(|(kind, key, mut lease)| {
-            if is_planted!(RestartEndsTtls) {
-                lease.remaining_ms = 0;
-            }
-            (kind, key, lease)
-        });
-        state.advance(summary, |expiry, now| expiry.timers.replace(leases, now));
-        let log = Arc::new(Mutex::new(log));
-        let syncer = Arc::new(Syncer::new(disk.clone(), log.clone()));
-        Ok(Store { disk, state, log, syncer, resident, observer: None, v3, v3_observer: None })
-    }
-
     /// Reports all later changes to `observer`, in place of any previous one.
     pub fn observe(&mut self, observer: impl Observer + 'static) {
         self.observer = Some(Box::new(observer));
@@ -362,10 +282,4 @@ fn finish_sweep(disk: &Disk, state: u32, cache: &mut Cache<Record>) -> Result<()
 fn tell<T>(who: oneshot::Sender<T>, what: T) {
     // Ignore the error, which only means that the requesting task has stopped.
     let _ = who.send(what);
-}
-
-fn read_sizes(view: &DiskView, first: u64) -> LogSizes {
-    let mut sizes = LogSizes::default();
-    view.sizes(Space::Log, &key_of(first), |key, bytes| sizes.push(index_of(key), bytes as u64));
-    sizes
 }

@@ -1,10 +1,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
+use identity::Nonce;
 use identity::{FeatureLevel, Raise};
 use kv::{Command, Key};
 use storage::{SimulatedDirectory, encode};
 
 use super::*;
+use crate::state_machine::state::Applied;
+use crate::state_machine::state::Members;
 use crate::types::{Member, Membership, Payload, Request};
 
 #[test]

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use identity::Nonce;
 use kv::v2::Operation::{Create, CreateInOrder, Delete, Set, Update};
 use kv::v2::{ErrorCode, Event, Failure, Operation, Write};
 use kv::{Key, RequestError, RequestId, Scope, Submission};

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use identity::Nonce;
 use storage::SimulatedDirectory;
 
 use super::v3_tests::{apply, install, open, put, read_all};

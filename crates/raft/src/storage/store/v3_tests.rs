@@ -1,6 +1,7 @@
 //! The v3 keyspace on a store with a simulated disk.
 
 use etcd_proto::{DeleteRangeRequest, PutRequest, RangeRequest};
+use identity::Nonce;
 use identity::OwnCluster;
 use mvcc::{Command, KeyRange, Proposal};
 use storage::{SimulatedDirectory, SnapshotError};

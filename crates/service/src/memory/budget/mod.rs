@@ -3,6 +3,9 @@
 //!
 //! Each kind of message has a budget, whose size follows what the other kinds leave of the `Total`.
 //! A budget can also belong to a pool, which is a second budget that its reservations take from.
+//!
+//! Start at `Budget::reserve`. Memory is counted in *units* of 1 KiB. A `Limit` is a semaphore that
+//! serves clients in turn, and a `Grant` is an amount taken from one.
 
 mod reservation;
 
@@ -25,9 +28,9 @@ use crate::clients::{Grant, Holder, Limit, Registry, Rejected};
 const UNIT_BYTES: usize = 1 << 10;
 /// Messages above this size count as large, and together may use only part of a budget.
 pub(crate) const LARGE_BYTES: usize = 2 << 20;
-/// How long a request waits before slow connections are closed to make room, and between checks.
+/// How long a request waits before slow connections are closed, and between such checks.
 pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(500);
-/// How long a request waits before even its own client's slow connections are closed to make room.
+/// How long a request waits before even its own client's slow connections are closed.
 /// This is short because `etcdctl` waits only 5 s.
 const OWN_GRACE_PERIOD: Duration = Duration::from_secs(2);
 
@@ -36,6 +39,12 @@ const OWN_GRACE_PERIOD: Duration = Duration::from_secs(2);
 pub(super) struct Total {
     pub bytes: AtomicUsize,
     pub shares: OnceLock<Vec<Weak<Budget>>>,
+}
+
+/// A budget's part of a total. Its size is `(total - others' use) / divisor`.
+struct Share {
+    total: Arc<Total>,
+    divisor: usize,
 }
 
 /// An amount of memory that any thread may reserve parts of. Clients share it fairly.
@@ -50,10 +59,10 @@ pub struct Budget {
     large_units: AtomicUsize,
     /// The pool that each reservation also takes from, after it has got its part of this budget.
     pool: Option<Arc<Budget>>,
-    /// The shared total and a divisor. This budget's size is `(total - others' use) / divisor`.
-    total: Option<(Arc<Total>, usize)>,
+    /// `None` if the size does not follow a total.
+    share: Option<Share>,
     /// Whether a sixteenth of the budget is kept for small messages of clients that hold little.
-    has_room_for_small: bool,
+    has_reserve_for_small: bool,
     /// Grants the units of every reservation.
     all: Limit,
     /// The limit for large reservations, which take their units here first and then from `all`.
@@ -80,8 +89,8 @@ impl Budget {
             units: units.into(),
             large_units: large_units.into(),
             pool: None,
-            total: None,
-            has_room_for_small: false,
+            share: None,
+            has_reserve_for_small: false,
             all: Limit::new(units),
             large: Limit::new(large_units),
             lasting: Limit::new(0),
@@ -94,23 +103,23 @@ impl Budget {
     }
 
     /// Keeps a sixteenth for small messages, so that they do not wait behind large ones.
-    pub(crate) fn with_room_for_small(self) -> Budget {
-        Budget { has_room_for_small: true, ..self }
+    pub(crate) fn with_reserve_for_small(self) -> Budget {
+        Budget { has_reserve_for_small: true, ..self }
     }
 
     fn kept_units(&self, units: usize) -> usize {
-        if self.has_room_for_small { units / 16 } else { 0 }
+        if self.has_reserve_for_small { units / 16 } else { 0 }
     }
 
     /// Makes this budget a share of `total`: what the other shares leave, divided by `divisor`.
     pub(super) fn share_of(self, total: &Arc<Total>, divisor: usize) -> Budget {
-        Budget { total: Some((total.clone(), divisor)), ..self }
+        Budget { share: Some(Share { total: total.clone(), divisor }), ..self }
     }
 
     /// Sizes a share by what the others leave, like the dynamic threshold of a switch's shared
-    /// buffer (Choudhury and Hahne, 1998): no share takes all free memory, so the next finds room.
+    /// buffer (Choudhury and Hahne, 1998): no share takes all free memory, so the next finds some.
     pub(super) fn fit_to_total(&self) {
-        let Some((total, divisor)) = &self.total else { return };
+        let Some(Share { total, divisor }) = &self.share else { return };
         let shares = total.shares.get().into_iter().flatten().filter_map(Weak::upgrade);
         let others = shares.filter(|share| share.name != self.name);
         let taken_bytes = others.map(|share| share.used_bytes()).sum();
@@ -153,7 +162,7 @@ impl Budget {
     }
 
     /// Makes reservations wait while more than `bytes` are reserved, except in the part that
-    /// `with_room_for_small` keeps.
+    /// `with_reserve_for_small` keeps.
     pub(super) fn throttle(&self, bytes: usize) {
         self.all.throttle(to_units(bytes).max(self.kept_units(self.units())));
     }
@@ -331,7 +340,7 @@ impl Budget {
     }
 
     /// Converts bytes to units, capped at the limit for large reservations. So even a response that
-    /// exceeds its share is served, one at a time, and leaves room for others.
+    /// exceeds its share is served, one at a time, and leaves memory for others.
     fn units_for(&self, bytes: usize) -> usize {
         bytes.div_ceil(UNIT_BYTES).min(self.large_units.load(Relaxed))
     }
@@ -467,7 +476,7 @@ mod tests {
     }
 
     #[test]
-    fn one_oversized_reservation_fits_and_leaves_room_on_any_thread() {
+    fn one_oversized_reservation_fits_and_leaves_memory_on_any_thread() {
         let budget = budget(100 * KIB);
         let shared = budget.clone();
         let oversized = std::thread::spawn(move || shared.try_reserve(usize::MAX)).join().unwrap();

@@ -114,7 +114,7 @@ impl Reservation {
 
     pub(super) fn try_borrow(&mut self, bytes: usize) -> bool {
         let budget = &self.budget;
-        if !budget.has_room_for_small {
+        if !budget.has_reserve_for_small {
             return false;
         }
         let units = budget.units_for(bytes);

@@ -4,6 +4,11 @@
 //! maps. A *view* is a read snapshot, which copies nothing: while it is open, the index saves the
 //! previous place of each key that changes. Views that begin between the same two commits share one
 //! `Arc` (a *token*). Commits check its count, so opening or closing a view needs no write lock.
+//!
+//! The log is stored in *segment* files, and the index counts the live bytes in each. Many keys
+//! consist of a user's key (the *name*) and a few numbers. Those are *packed*: the name is
+//! interned, and so is in memory only once. A commit calls `begin_commit`, then `apply` for each
+//! change, and frees the resulting `Garbage` after it has released the lock.
 
 mod builder;
 mod key;

@@ -1,24 +1,27 @@
-//! `Log`, the public handle for reads and commits.
+//! `Log`, the public handle for reads and commits. Start at `Log::commit`. The methods that concern
+//! free disk space are in `disk_space.rs`.
 //!
 //! The log is a key-value store in append-only *segment* files, and a *space* is one of its ordered
-//! maps. *Cleaning* copies a segment's live records, so that the segment can be removed. The
-//! *reserve* is disk space that is kept free for that and for writes that cannot be rejected.
+//! maps. The *manifest* is a file that records how far the log is durable, and a *mark* updates it.
+//! A *torn tail* is a last write that a crash has left incomplete. *Cleaning* copies a segment's
+//! live records, so that the segment can be removed. In names, `room` is the end of the space that
+//! has been preallocated in the segments.
 
+mod disk_space;
 pub mod loader;
 #[cfg(test)]
 mod tests;
 
 use std::collections::VecDeque;
 use std::ops::Bound;
-use std::os::unix::fs::MetadataExt;
-use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, OnceLock, RwLock};
 use std::time::{Duration, Instant};
-use std::{fs, io, thread};
+use std::{io, thread};
 
 use bytes::Bytes;
 
+pub use self::disk_space::Usage;
 use crate::engine::append::{Durability, NoSpace, Shared, State, Work};
 use crate::engine::error::Error;
 use crate::engine::file_system::Directory;
@@ -31,14 +34,11 @@ use crate::engine::index::Index;
 use crate::engine::maintenance::scrub::scrub;
 use crate::engine::maintenance::throttle::Throttle;
 use crate::engine::maintenance::worker::Worker;
-use crate::engine::maintenance::{Maintenance, RESERVE_BYTES, create_segment, lock};
+use crate::engine::maintenance::{Maintenance, create_segment, lock};
 use crate::engine::read::shared_state::Readable;
 use crate::engine::read::view::View;
 use crate::engine::recovery;
 use crate::engine::recovery::{Recovered, RecoveryMode, TornTail, tail_guard};
-
-/// The part of the reserve that deletes must not use: half, plus a margin for deletes in flight.
-const KEPT_BY_DELETES_BYTES: u64 = RESERVE_BYTES / 2 + RESERVE_BYTES / 8;
 
 /// Writers count as quiet if they commit at most `segment_bytes / QUIET_SHARE` bytes between two
 /// calls of `Log::mark`. While writers are quiet, the log is cleaned more thoroughly.
@@ -223,7 +223,7 @@ impl Log {
                     self.shared.blocked_writers.fetch_add(1, Ordering::Relaxed);
                     let mut maintenance = lock(&self.maintenance);
                     self.shared.blocked_writers.fetch_sub(1, Ordering::Relaxed);
-                    // The worker may have made room meanwhile, and more may not be available.
+                    // The worker may have preallocated space meanwhile, and more may not be available.
                     if self.shared.lock().room == room {
                         maintenance.make_room_for_writer()?;
                     }
@@ -232,57 +232,10 @@ impl Log {
         }
     }
 
-    /// The size of the records that would delete every key.
-    pub fn deletion_bytes(&self) -> u64 {
-        self.shared.readable().index.deletion_bytes()
-    }
-
-    /// Whether deletes may write `bytes` now, even if the disk [is full](Log::is_full). Deletes
-    /// must leave enough space for the cleaning in progress and for writes that cannot be rejected.
-    pub fn has_space_for_deletes(&self, bytes: u64) -> bool {
-        let free_bytes = self.free_bytes();
-        let state = self.shared.lock();
-        let live_bytes_in = |segment| self.shared.readable().index.live_bytes_in(segment);
-        let copied_bytes = state.cleaning.map_or(0, live_bytes_in);
-        let needed = bytes.saturating_add(copied_bytes + KEPT_BY_DELETES_BYTES);
-        free_bytes.saturating_add(state.room_bytes(&self.shared)) >= needed
-    }
-
-    /// Whether the free space was recently below the sum of [`RESERVE_BYTES`],
-    /// [`Log::cleaning_bytes`] and [`Log::deletion_bytes`]. Commits still work, but should be
-    /// limited to deletes and to writes that cannot be rejected.
-    pub fn is_full(&self) -> bool {
-        self.shared.is_full.load(Ordering::Acquire)
-    }
-
     /// Shows whether the log's directory or files have left their path. Only a log with a
     /// [worker](Log::with_worker) checks that periodically.
     pub fn displacement(&self) -> &Displacement {
         &self.shared.displacement
-    }
-
-    /// Whether another directory is on the same file system.
-    pub fn shares_disk_with(&self, other: &Path) -> bool {
-        let device = |path: &Path| fs::metadata(path).ok().map(|it| it.dev());
-        device(&self.shared.directory.path("")).is_some_and(|own| device(other) == Some(own))
-    }
-
-    /// The free space that cleaning a segment needs.
-    pub fn cleaning_bytes(&self) -> u64 {
-        self.shared.cleaning_bytes.load(Ordering::Relaxed)
-    }
-
-    /// Whether the disk has `bytes` free, plus half of [`RESERVE_BYTES`]. Without that half,
-    /// nothing at all should be committed. The call has side effects. If it returns false,
-    /// maintenance starts cleaning as on a nearly full disk. If it returns true, `bytes` are set
-    /// aside until the next call, so that maintenance does not use them for index files.
-    pub fn has_space_for(&self, bytes: u64) -> bool {
-        let needed = bytes.saturating_add(RESERVE_BYTES / 2);
-        let is_short = self.shared.directory.free_bytes().is_ok_and(|free| free < needed);
-        let (wanted, promised) = if is_short { (needed, 0) } else { (0, bytes) };
-        self.shared.wanted_bytes.store(wanted, Ordering::Relaxed);
-        self.shared.promised_bytes.store(promised, Ordering::Relaxed);
-        !is_short
     }
 
     /// Reads the current value of a key, or `None` if the key does not exist.
@@ -320,21 +273,6 @@ impl Log {
         self.shared.readable().index.key_count(space)
     }
 
-    /// The size of the live records, in bytes.
-    pub fn live_bytes(&self) -> u64 {
-        self.shared.readable().index.live_bytes()
-    }
-
-    /// The log's disk usage.
-    pub fn usage(&self) -> Usage {
-        let state = self.shared.lock();
-        Usage {
-            segments: state.segments.len(),
-            written_bytes: state.written_bytes(&self.shared),
-            live_bytes: self.live_bytes(),
-        }
-    }
-
     /// From now on, reports the duration of each sync and maintenance step to `observer`. Only the
     /// first observer is kept.
     pub fn observe(&self, observer: impl Fn(Work, Duration) + Send + Sync + 'static) {
@@ -360,9 +298,7 @@ impl Log {
     pub fn mark(&self) -> Result<(), Error> {
         lock(&self.maintenance).mark_periodically()
     }
-}
 
-impl Log {
     /// Clears the on-disk flag behind [`Log::was_torn`], and prepares the flag's file. A later
     /// `open` that removes an incomplete last write sets the flag, which survives restarts until
     /// the next call. If the file cannot be created, as on a full disk, the error is ignored, and
@@ -403,22 +339,6 @@ impl Log {
         self.shared.lock().unwritten_bytes()
     }
 
-    /// For a disk that was just found [full](Log::is_full): whether cleaning will free enough space
-    /// without further deletes. Cleaning may have to wait for a view to end.
-    pub fn frees_enough(&self) -> bool {
-        self.shared.frees_enough.load(Ordering::Acquire)
-    }
-
-    /// The space that is left on the disk.
-    pub fn free_bytes(&self) -> u64 {
-        self.shared.directory.free_bytes().unwrap_or(u64::MAX)
-    }
-
-    /// The size of the file system, if it has one.
-    pub fn capacity_bytes(&self) -> Option<u64> {
-        self.shared.directory.capacity_bytes()
-    }
-
     /// Whether little was committed for some seconds. The log is then cleaned thoroughly.
     pub fn is_resting(&self) -> bool {
         self.shared.lock().is_resting()
@@ -436,26 +356,10 @@ impl Log {
         self.shared.lock().cleans_upto.is_some()
     }
 
-    /// The size of the segments and their index files, excluding preallocated space.
-    pub fn allocated_bytes(&self) -> u64 {
-        self.shared.lock().sizes.values().map(|it| it.used_bytes + it.index_bytes).sum()
-    }
-
     /// The memory that the index has allocated, in total and for `space`.
     pub fn index_memory(&self, space: u32) -> crate::engine::index::IndexMemory {
         self.shared.readable().index.memory(space)
     }
-}
-
-/// A log's disk usage.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Usage {
-    /// The number of segment files.
-    pub segments: usize,
-    /// The bytes written to the segments: live records, and garbage that cleaning will remove.
-    pub written_bytes: u64,
-    /// The size of the live records, in bytes.
-    pub live_bytes: u64,
 }
 
 fn create(directory: &dyn Directory, segment_bytes: u32, log_id: u64) -> Result<Recovered, Error> {

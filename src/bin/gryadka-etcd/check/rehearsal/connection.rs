@@ -50,7 +50,7 @@ impl Connection {
         let timeout = variable("ETCDCTL_COMMAND_TIMEOUT").map(|it| parse_duration(&it)).transpose();
         let timeout = timeout.map_err(|why| format!("ETCDCTL_COMMAND_TIMEOUT: {why}"))?;
         let security = Security { tls, token };
-        Ok(Connection { url, security, timeout: timeout.unwrap_or(Server::TIMEOUT) })
+        Ok(Connection { url, security, timeout: timeout.unwrap_or(Server::REQUEST_TIMEOUT) })
     }
 
     /// Asks a learner for its leader. A learner serves no login, so etcd may reject this.
