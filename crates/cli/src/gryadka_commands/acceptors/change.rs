@@ -1,6 +1,12 @@
-//! Runs acceptor membership changes: single configuration steps, and whole operations. A *step*
-//! changes the prepare list or the accept list of acceptors, or both. An *operation* (grow, shrink
-//! or replace) is a series of steps. A `Survey` asks every proposer for its current lists.
+//! Changes the acceptors of a CASPaxos cluster. Start at `AcceptorControl::operate`.
+//!
+//! The cluster's configuration has two lists of acceptors, one for prepare requests and one for
+//! accept requests, and a version (its *epoch*). A *step* installs new lists at one proposer, and
+//! the others learn of them. An *operation* (grow, shrink or replace) is a series of steps, between
+//! which a *rescan* rewrites every key. The *newcomer* is the acceptor that an operation adds.
+//!
+//! A `Survey` asks every proposer for its current lists, and the `Layout` has the addresses from
+//! the cluster file. `ControlError::NotNow` is a temporary failure, which is retried.
 
 use std::time::{Duration, Instant};
 
@@ -64,14 +70,13 @@ pub struct AcceptorControl {
     /// The admin listeners of the proposers, in the layout's order.
     pub cluster: ClusterHandle,
     /// How long temporary failures are retried.
-    timeout: Duration,
+    pub(super) timeout: Duration,
 }
 
 impl AcceptorControl {
     const STEP_TIMEOUT: Duration = Duration::from_secs(10);
     /// How long a node may take to query an acceptor.
     pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
-    const WIPE_TIMEOUT: Duration = Duration::from_secs(65);
     pub(crate) const RETRY_AFTER: Duration = Duration::from_millis(300);
 
     /// Creates a controller for the cluster in `layout`. Temporary failures, such as an
@@ -144,12 +149,13 @@ impl AcceptorControl {
                 if let Some(new) = newcomer {
                     self.check_newcomer(proposer, new).await?;
                 }
-                let made = self.make(proposer, lists, &step, false, &describe(lists, &step)).await;
-                made.map_err(|error| match (error, newcomer) {
+                let installed =
+                    self.install(proposer, lists, &step, false, &describe(lists, &step)).await;
+                installed.map_err(|error| match (error, newcomer) {
                     // Add the new acceptor's address, which the step's error lacks.
                     (ControlError::NotNow(why), Some(new)) => {
-                        let place = at(&self.layout.describe(new));
-                        ControlError::NotNow(format!("{why}; {new} is configured at {place}"))
+                        let address = address_of(&self.layout.describe(new));
+                        ControlError::NotNow(format!("{why}; {new} is configured at {address}"))
                     }
                     (error, _) => error,
                 })?;
@@ -181,77 +187,23 @@ impl AcceptorControl {
         proposer.admin.cluster_id(Self::STATUS_TIMEOUT).await?;
         match single.apply(lists, &id, quorum) {
             None => {
-                say(&format!("done already at version {}: {}", lists.epoch.0, shown(lists)));
+                say(&format!("done already at version {}: {}", lists.epoch.0, summarize(lists)));
                 Ok(())
             }
-            Some(step) => self.make(proposer, lists, &step, false, &describe(lists, &step)).await,
-        }
-    }
-
-    /// Erases the data of an acceptor that is in neither the prepare nor the accept list.
-    pub(crate) async fn wipe(&self, acceptor: &str) -> Result<(), ControlError> {
-        let started = Instant::now();
-        loop {
-            match self.try_to_wipe(acceptor).await {
-                Err(ControlError::NotNow(why)) if started.elapsed() < self.timeout => {
-                    eprintln!("{why}; trying again");
-                    tokio::time::sleep(Self::RETRY_AFTER).await;
-                }
-                result => return result,
-            }
-        }
-    }
-
-    async fn try_to_wipe(&self, acceptor: &str) -> Result<(), ControlError> {
-        let (_, place) = self.layout.acceptor(acceptor)?;
-        let survey = Survey::agreed(&self.cluster).await?;
-        let (index, _) = survey.up().next().expect("one answered");
-        let admin = &self.proposers()[index].admin;
-        admin.post("/acceptors/wipe", &place, Self::WIPE_TIMEOUT).await.map_err(final_if_denied)?;
-        say(&format!("acceptor {acceptor} is empty; it can be added"));
-        Ok(())
-    }
-
-    /// Prints the keys that an acceptor holds: key, modified index, ballot.
-    pub(crate) async fn list(&self, acceptor: &str, is_deleted: bool) -> Result<(), ControlError> {
-        let survey = Survey::agreed(&self.cluster).await?;
-        let (index, lists) = survey.up().next().expect("one answered");
-        if !lists.has(&acceptor.into()) {
-            self.layout.acceptor(acceptor)?;
-            return Err(ControlError::Refused(format!(
-                "acceptor {acceptor} is in neither list, so its keys cannot be listed; see how \
-                 many it holds with `gryadkactl acceptors dump`"
-            )));
-        }
-        let admin = &self.proposers()[index].admin;
-        let mut after: Option<String> = None;
-        loop {
-            let mut query = form_urlencoded::Serializer::new(String::new());
-            query.append_pair("deleted", if is_deleted { "true" } else { "false" });
-            if let Some(key) = &after {
-                query.append_pair("after", key);
-            }
-            let path = format!("/acceptors/{acceptor}/keys?{}", query.finish());
-            let page = admin.get(&path, Self::STATUS_TIMEOUT).await?;
-            for key in page["keys"].as_array().into_iter().flatten() {
-                let text = |field: &str| key[field].as_str().unwrap_or_default().to_owned();
-                say(&format!("{}\t{}\t{}", text("key"), key["modifiedIndex"], text("ballot")));
-            }
-            match page["after"].as_str() {
-                Some(key) => after = Some(key.to_owned()),
-                None => return Ok(()),
+            Some(step) => {
+                self.install(proposer, lists, &step, false, &describe(lists, &step)).await
             }
         }
     }
 
     /// Installs new acceptor lists at one proposer, and waits until all responding ones have them.
-    pub(crate) async fn make(
+    pub(crate) async fn install(
         &self,
         proposer: &ProposerAt,
         lists: &Lists,
         step: &NextLists,
         is_rescanned: bool,
-        words: &str,
+        summary: &str,
     ) -> Result<(), ControlError> {
         let started = Instant::now();
         let quorum = |quorum: &Quorum| {
@@ -274,7 +226,7 @@ impl AcceptorControl {
         let answer = answer.map_err(final_if_denied)?;
         let took = started.elapsed();
         let version = parse(&answer).map_or(lists.epoch.next(), |now| now.epoch);
-        say(&format!("version {}: {words} ({:.0} ms)", version.0, took.as_secs_f64() * 1000.0));
+        say(&format!("version {}: {summary} ({:.0} ms)", version.0, took.as_secs_f64() * 1000.0));
         Survey::agreed(&self.cluster).await.map(drop)
     }
 
@@ -305,24 +257,25 @@ impl AcceptorControl {
         proposer: &ProposerAt,
         id: &AcceptorId,
     ) -> Result<(), ControlError> {
-        let place = self.layout.describe(id);
-        let where_it_is = at(&place);
-        let asked = proposer.admin.post("/acceptors/status", &place, Self::STATUS_TIMEOUT).await;
-        if is_unknown_place(&asked) {
+        let description = self.layout.describe(id);
+        let address = address_of(&description);
+        let asked =
+            proposer.admin.post("/acceptors/status", &description, Self::STATUS_TIMEOUT).await;
+        if is_unknown_address(&asked) {
             return Ok(());
         }
         let answer = asked?;
         let status = &answer["status"];
         if status.is_null() {
             return Err(ControlError::NotNow(format!(
-                "acceptor {id} at {where_it_is} does not answer proposer {}; start it",
+                "acceptor {id} at {address} does not answer proposer {}; start it",
                 proposer.name
             )));
         }
         match (status["registers"].as_u64(), status["deleted"].as_u64()) {
             (Some(0), Some(0)) => Ok(()),
             _ => Err(ControlError::Refused(format!(
-                "acceptor {id} at {where_it_is} holds {} registers of an earlier membership, and \
+                "acceptor {id} at {address} holds {} registers of an earlier membership, and \
                  deleted keys would come back; remove them: gryadkactl acceptors wipe {id}",
                 status["registers"]
             ))),
@@ -347,6 +300,7 @@ impl AcceptorControl {
         Ok(())
     }
 
+    /// Warns of the proposers that did not respond, except those in `warned`, and adds them to it.
     pub(crate) fn warn_down(&self, survey: &Survey, warned: &mut Vec<String>) {
         for (proposer, why) in survey.down(&self.cluster) {
             if !warned.iter().any(|name| name == proposer.name()) {
@@ -361,19 +315,20 @@ impl AcceptorControl {
 }
 
 /// Whether a node declined to query an acceptor because it does not know that address.
-pub(crate) fn is_unknown_place(asked: &Result<Value, OperatorError>) -> bool {
+pub(crate) fn is_unknown_address(asked: &Result<Value, OperatorError>) -> bool {
     matches!(asked, Err(OperatorError::Refused { code, .. }) if code == "UnknownPlace")
 }
 
 /// Formats the address in an acceptor's JSON description (see `Layout::describe`).
-pub(crate) fn at(place: &Value) -> String {
-    match (place["peer"].as_str(), place["host"].as_str()) {
+pub(crate) fn address_of(description: &Value) -> String {
+    match (description["peer"].as_str(), description["host"].as_str()) {
         (Some(url), _) => url.to_owned(),
-        (None, Some(host)) => format!("redis {host}:{}", place["port"]),
+        (None, Some(host)) => format!("redis {host}:{}", description["port"]),
         (None, None) => "its node".to_owned(),
     }
 }
 
+/// Summarizes the lists after an operation, when both have the same acceptors.
 fn settled(lists: &Lists) -> String {
     let (acceptors, size) = (&lists.accept.acceptors, lists.accept.size);
     format!(
@@ -385,7 +340,7 @@ fn settled(lists: &Lists) -> String {
 }
 
 /// Summarizes the accept and prepare lists.
-pub(crate) fn shown(lists: &Lists) -> String {
+pub(crate) fn summarize(lists: &Lists) -> String {
     let quorum = |quorum: &Quorum| format!("{} of {}", quorum.size, listed(&quorum.acceptors));
     format!("accept {}, prepare {}", quorum(&lists.accept), quorum(&lists.prepare))
 }

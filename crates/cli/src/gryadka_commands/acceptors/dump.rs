@@ -6,7 +6,7 @@ use caspaxos::AcceptorId;
 use futures::future::join_all;
 use serde_json::{Value, json};
 
-use super::change::{AcceptorControl, at, is_unknown_place};
+use super::change::{AcceptorControl, address_of, is_unknown_address};
 use super::configurations::Survey;
 use super::plan::{Lists, listed};
 use crate::error::ControlError;
@@ -50,7 +50,7 @@ impl AcceptorControl {
             let place = self.layout.describe(id);
             let path = "/acceptors/status";
             let answer = admin.post(path, &place, Self::STATUS_TIMEOUT).await;
-            let is_unknown = is_unknown_place(&answer);
+            let is_unknown = is_unknown_address(&answer);
             let mut shown = answer.unwrap_or(place);
             shown["unknownPlace"] = is_unknown.into();
             shown["prepares"] = newest.prepare.acceptors.contains(id).into();
@@ -120,18 +120,20 @@ fn acceptor_table(acceptors: &[Value]) -> Vec<Vec<String>> {
             (false, false) => "no",
         };
         let place = match status.is_null() {
-            true if is("unknownPlace") => format!("{}, which no node asks yet", at(acceptor)),
-            true => format!("{}, which does not answer", at(acceptor)),
+            true if is("unknownPlace") => {
+                format!("{}, which no node asks yet", address_of(acceptor))
+            }
+            true => format!("{}, which does not answer", address_of(acceptor)),
             false if is("lostMemory") => {
                 format!(
                     "{}, refused: no data, or another cluster's: shrink, then grow it",
-                    at(acceptor)
+                    address_of(acceptor)
                 )
             }
             false if status["isConfirmed"] == false && member != "no" => {
-                format!("{}, not confirmed yet", at(acceptor))
+                format!("{}, not confirmed yet", address_of(acceptor))
             }
-            false => at(acceptor),
+            false => address_of(acceptor),
         };
         let mut cells = vec![acceptor["id"].as_str().unwrap_or_default().to_owned()];
         cells.extend(["epoch", "registers", "deleted"].map(number));

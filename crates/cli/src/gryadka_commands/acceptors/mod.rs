@@ -9,6 +9,7 @@
 
 pub(crate) mod change;
 mod configurations;
+mod contents;
 pub(crate) mod dump;
 pub(crate) mod layout;
 pub mod plan;

@@ -64,7 +64,7 @@ impl AcceptorControl {
         // Survey again, because the first proposer may have gone down during a long rescan.
         let survey = Survey::agreed(&self.cluster).await?;
         let (index, _) = survey.up().next().expect("one answered");
-        self.make(&self.proposers()[index], lists, &step, true, &words).await
+        self.install(&self.proposers()[index], lists, &step, true, &words).await
     }
 
     async fn rescan_pages(
