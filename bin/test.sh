@@ -5,6 +5,7 @@
 #   bin/test.sh [CLUSTER.json] [options of perseus run]
 #
 # The default cluster file is configs/gryadka-redis-cluster.json.
+# With the argument static or dynamic, it runs bin/suite.sh instead.
 #
 # Examples:
 #
@@ -15,5 +16,6 @@ source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 
 help_if_asked "$@"
 read_load "$root/configs/gryadka-redis-cluster.json" "$@"
+[[ -z $suite ]] || exec "$root/bin/suite.sh" "$@"
 program=$(binary perseus)
 exec "$program" run --cluster "$cluster" "${rest[@]}"

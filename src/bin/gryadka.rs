@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use config::{Deployment, EXIT_BAD_CONFIG, LoadFormat, Threads};
+use config::{Deployment, EXIT_BAD_CONFIG, LoadFormat, NodeConfig, Threads};
 use gryadka::{demo, process};
 use structopt::StructOpt;
 
@@ -107,7 +107,7 @@ fn run_node(file: PathBuf, arguments: &Arguments) {
     node.threads = process::threads(arguments.threads, node.threads);
     node.self_repair = process::self_repair(arguments.self_repair, node.self_repair);
     node.redis_order = process::redis_order(node.redis_order);
-    process::run_node(file.display(), node, arguments.exit_with_stdin);
+    process::run_node(file.display(), NodeConfig::new(node), arguments.exit_with_stdin);
 }
 
 fn run_demo(arguments: Arguments) {

@@ -107,6 +107,14 @@ pub async fn start_replica(
     let own = cluster.clone();
     let started = Replica::start(settings, own, (state, log), jobs, snapshots, others);
     let replica = started.await.map_err(|error| StartError::Replica { id, error })?;
+    if member.exits_if_wrongly_alone && stays_wrongly_alone(&replica).await {
+        return Err(StartError::Stranger(format!(
+            "{} has the data of a cluster of one, but --cluster lists other members. To form a \
+             cluster with them, move that directory away. To keep its data, list only this member, \
+             and add the others to it",
+            deployment.data_dir.display()
+        )));
+    }
     if let Some(repair) = repair.clone() {
         spawn_background(repair.follow(id, replica.clone(), cluster.clone()));
         let spared = replica.clone();
@@ -156,6 +164,15 @@ pub async fn start_replica(
     };
     let repair = repair.map(|repair| (repair, store_cluster));
     Ok(RunningReplica { replica, clients, address: (id, address.recipient()), repair })
+}
+
+/// Whether the replica began as a cluster of one, and only its settings list other members. After a
+/// crash, it may have yet to apply the entries that added them, so it must catch up first.
+async fn stays_wrongly_alone(replica: &Replica) -> bool {
+    let deadline = tokio::time::Instant::now() + Service::REQUEST_TIMEOUT;
+    replica.is_wrongly_alone()
+        && replica.catch_up(deadline).await.is_ok()
+        && replica.is_wrongly_alone()
 }
 
 /// Keeps connections to all members open if they use TLS or DNS names. A later connect might fail:

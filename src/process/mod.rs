@@ -14,7 +14,7 @@ use std::io::{self, Write, copy, sink, stdin, stdout};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 pub use config::parse_duration;
-use config::{Deployment, EXIT_BAD_CONFIG, NodeConfig, RedisOrder, Threads};
+use config::{EXIT_BAD_CONFIG, NodeConfig, RedisOrder, Threads};
 use futures::future::LocalBoxFuture;
 use peer::WIRE_VERSION;
 use storage::STORE_FORMAT;
@@ -187,9 +187,9 @@ pub fn secure_connections() {
 /// Runs a node with the environment's variables, until the process gets a
 /// [stop signal](told_to_stop). If the node cannot start, exits with a message that begins with
 /// `source`, the origin of the deployment.
-pub fn run_node(source: impl Display, deployment: Deployment, exits_with_stdin: bool) {
+pub fn run_node(source: impl Display, config: NodeConfig, exits_with_stdin: bool) {
     let variable = |name: &str| Some(env::var_os(name)?.to_string_lossy().into());
-    let config = NodeConfig::new(deployment).with_variables(variable);
+    let config = config.with_variables(variable);
     let config = config.unwrap_or_else(|why| fail(EXIT_BAD_CONFIG, why));
     if let Err(error) = node::run(config, <_>::default(), Box::pin(told_to_stop(exits_with_stdin)))
     {

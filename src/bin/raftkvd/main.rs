@@ -10,8 +10,8 @@ use std::path::{Path, PathBuf};
 
 use config::raftkv::CommandLine;
 use config::{
-    AutoCompaction, Deployment, EXIT_BAD_CONFIG, ElectionTimes, Listen, MemoryBudget, Threads,
-    TlsFiles, raftkv,
+    AutoCompaction, Deployment, EXIT_BAD_CONFIG, ElectionTimes, Listen, MemoryBudget, NodeConfig,
+    Threads, TlsFiles, raftkv,
 };
 use gryadka::node::preflight;
 use gryadka::process;
@@ -275,7 +275,10 @@ fn main() {
         // Exit instead of serving. A restart with these flags would lose any writes served now.
         return;
     }
-    process::run_node(program(), deployment, false);
+    let mut config = NodeConfig::new(deployment);
+    // raftexample's steps start one member and then three, in the same directories.
+    config.member.exits_if_wrongly_alone = true;
+    process::run_node(program(), config, false);
 }
 
 #[cfg(test)]

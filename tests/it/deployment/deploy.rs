@@ -266,6 +266,27 @@ fn scripts_pass_their_arguments_on() {
     assert_eq!(stdout(&script(root, "test.sh", &["--seconds", "3"])), run(default, " --seconds 3"));
     let given = format!("{}/elsewhere/c.json", root.display());
     assert_eq!(stdout(&script(root, "test.sh", &["c.json", "-x"])), run(given, " -x"));
+    let ten = format!("{}/configs/ten-nodes.json", root.display());
+    for suite in ["static", "dynamic"] {
+        let printed = stdout(&script(root, "test.sh", &[suite, "--keys", "4"]));
+        assert_eq!(printed, format!("suite {suite} {ten} --keys 4\n"));
+    }
+}
+
+#[test]
+fn a_missing_deployment_file_names_the_script_that_writes_it() {
+    let repository = repository();
+    let root = repository.path();
+    let file = root.join("deployment/p1.json");
+    let path = file.to_str().unwrap();
+    for path in ["deployment/p1.json", path] {
+        let output = script(root, "gryadka", &[path]);
+        let complaint = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.code(), Some(2), "{complaint}");
+        assert!(complaint.contains("bin/init-proposer.sh p1 writes it"), "{complaint}");
+    }
+    stdout(&script(root, "init-proposer.sh", &["p1"]));
+    assert_eq!(stdout(&script(root, "gryadka", &[path])), format!("{path}\n"));
 }
 
 #[test]

@@ -12,11 +12,11 @@ use tempfile::TempDir;
 
 use crate::support::{
     Process, checkout, own_address, program, request, start, use_programs, wait_for_end,
-    wait_for_log, wait_for_value, wait_until,
+    wait_for_value, wait_until,
 };
 
 const GUIDE: &str = include_str!("../../../../docs/start/raftexample.md");
-const PROCFILE: &str = include_str!("../../../../configs/Procfile");
+const PROCFILE: &str = include_str!("../../../../Procfile");
 
 /// What an operator has: a checkout, and terminals in which members run.
 struct Terminals {
@@ -182,7 +182,7 @@ fn guide(begin: &str) -> String {
 #[test]
 fn a_single_member_keeps_what_it_was_given() {
     let mut terminals = Terminals::new();
-    let start = &guide("bin/raftkvd --id 1");
+    let start = &guide("bin/raftexample --id 1");
     terminals.start(1, start);
     let put = &guide("curl -L http://127.0.0.1:12380/my-key -XPUT -d hello");
     assert_eq!(terminals.curl(put), (String::new(), 204));
@@ -197,18 +197,48 @@ fn a_single_member_keeps_what_it_was_given() {
 }
 
 #[test]
-fn a_single_member_takes_no_writes_under_a_longer_list_of_members() {
+fn the_single_member_must_move_away_before_three_start() {
     let mut terminals = Terminals::new();
-    let alone = guide("bin/raftkvd --id 1");
-    terminals.start(1, &alone);
-    let warning = "so it takes no writes";
-    assert!(!terminals.members[&1].log().contains(warning));
-    terminals.members.remove(&1);
+    let alone = &guide("bin/raftexample --id 1");
+    let of_three = procfile().next().unwrap().1;
+    terminals.start(1, alone);
+    assert_eq!(terminals.put(1, "k", "alone"), 204);
+    for end in ["KILL", "INT"] {
+        terminals.members[&1].signal(end);
+        wait_for_end(terminals.members.get_mut(&1).unwrap());
+        terminals.launch(1, of_three);
+        let status = wait_for_end(terminals.members.get_mut(&1).unwrap());
+        let log = terminals.members[&1].log();
+        assert_eq!(status.code(), Some(2), "{log}");
+        for part in ["raftexample-1 has the data of a cluster of one", "move that directory away"] {
+            assert!(log.contains(part), "no {part:?} in {log}");
+        }
+        // The failed start has kept the data.
+        terminals.start(1, alone);
+        assert_eq!(terminals.get(1, "k"), "alone");
+    }
 
-    let others = "http://127.0.0.1:22379,http://127.0.0.1:32379";
-    terminals.launch(1, &alone.replace(":12379", &format!(":12379,{others}")));
-    wait_for_log(&terminals.members[&1], warning);
-    assert_eq!(terminals.put(1, "k", "v"), 503);
+    terminals.members.remove(&1);
+    assert!(terminals.bash(&guide("mv raftexample-1")).status().unwrap().success());
+    procfile().for_each(|(id, command)| terminals.launch(id, command));
+    (1..=3).for_each(|id| terminals.wait_ready(id));
+    assert_eq!(terminals.put(1, "k", "of three"), 204);
+    assert_eq!(terminals.get(3, "k"), "of three");
+}
+
+#[test]
+fn a_single_member_that_has_grown_starts_with_the_longer_list() {
+    let mut terminals = Terminals::new();
+    let alone = guide("bin/raftexample --id 1");
+    let pair = alone.replace(":12379", ":12379,http://127.0.0.1:22379");
+    terminals.start(1, &alone);
+    assert_eq!(terminals.put(1, "k", "v"), 204);
+    assert_eq!(terminals.add(1, 2).1, 202);
+    terminals.start(2, &(pair.replace("--id 1", "--id 2").replace("12380", "22380") + " --join"));
+    terminals.wait_until_it_votes(1, 2);
+    terminals.members.get_mut(&1).unwrap().kill();
+    terminals.start(1, &pair);
+    assert_eq!(terminals.get(1, "k"), "v");
 }
 
 /// etcd's clients ask for the members first.

@@ -6,7 +6,7 @@ use crate::support::wait_for_log;
 #[test]
 fn a_torn_tail_is_cut_and_damage_is_refused() {
     let mut terminals = Terminals::new();
-    let start = &guide("bin/raftkvd --id 1");
+    let start = &guide("bin/raftexample --id 1").replace("raftexample", "raftkvd");
     terminals.start(1, start);
     for number in 0..20 {
         assert_eq!(terminals.put(1, &format!("k{number}"), "some text"), 204);
