@@ -1,6 +1,5 @@
 //! The node state available to the client and admin handlers.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use config::{ApiConfig, ChaosNode};
@@ -10,14 +9,16 @@ use identity::{FeatureLevel, OwnCluster, ReplicaId, RestoreMark};
 use kv::{Consistency, RequestError};
 use net::chaos::Chaos;
 use net::tls::Caller;
-use os::address::HttpUrl;
 use serde::Serialize;
 use service::node::context::Context;
 use service::{MemberView, RaftBackend, Service};
 use storage::Disk;
+use tokio::sync::watch;
 
 use super::{ApiError, Metrics};
-use crate::operations::{AcceptorAdmin, CollectorView, Upgrader, replica_status, timings};
+use crate::operations::{
+    AcceptorAdmin, CollectorView, NodeList, Upgrader, replica_status, timings,
+};
 
 /// The node state available to the client APIs.
 #[derive(Clone)]
@@ -31,7 +32,7 @@ pub struct ClientState {
     /// The cluster's id, once it is known.
     pub cluster_id: OwnCluster,
     /// The nodes' client URLs, used unless the cluster's member list provides them.
-    pub machines: BTreeMap<String, HttpUrl>,
+    pub nodes: watch::Receiver<NodeList>,
     /// What `GET /configuration` shows.
     pub configuration: Configurations,
     /// The consensus protocol that the cluster runs.

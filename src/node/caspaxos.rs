@@ -39,7 +39,9 @@ use crate::actors::{
 };
 use crate::http::{ClientState, Configurations, Metrics, Protocol};
 use crate::operations::scrub::repair_after_scrubs;
-use crate::operations::{AcceptorAdmin, Collector, CollectorView, Location, ProposerKeyspace};
+use crate::operations::{
+    AcceptorAdmin, Collector, CollectorView, Location, NodeList, ProposerKeyspace,
+};
 
 /// Starts this node's acceptor on a dedicated event loop.
 pub fn start_own_acceptor(
@@ -209,7 +211,7 @@ pub fn start_proposer(
         node: deployment.node.clone(),
         cluster: deployment.cluster.clone(),
         cluster_id,
-        machines: deployment.machines(),
+        nodes: NodeList::follow(acceptors.clone(), chaos.clone()),
         configuration: Configurations::Acceptors { acceptors: acceptors.clone(), collector },
         protocol: Protocol::Caspaxos,
         v2_reads: Consistency::Linearizable,

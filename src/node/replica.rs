@@ -34,7 +34,7 @@ use super::store::repair::Repair;
 use crate::actors::{self, start_replica_storage};
 use crate::http::{ClientState, Configurations, Metrics, Protocol};
 use crate::operations::scrub::repair_after_scrubs;
-use crate::operations::track_learner;
+use crate::operations::{NodeList, track_learner};
 
 /// How often idle peer connections are used to keep them open. It is below their idle timeout.
 const KEEP_INTERVAL: Duration = Duration::from_secs(5);
@@ -148,7 +148,7 @@ pub async fn start_replica(
         node: deployment.node.clone(),
         cluster: deployment.cluster.clone(),
         cluster_id: cluster,
-        machines: deployment.machines(),
+        nodes: NodeList::fixed(deployment.machines()),
         configuration: Configurations::Fixed(
             json!({ "id": id, "members": actor.members, "join": actor.join }),
         ),

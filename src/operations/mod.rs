@@ -6,6 +6,7 @@
 //! | `acceptor_admin`, `location` | inspects, rescans, repairs and changes the acceptors |
 //! | `keyspace` | CASPaxos's keys, with the listings and deletions that span many of them |
 //! | `garbage_collector` | garbage-collects the tombstones of deleted keys on the acceptors |
+//! | `node_list` | learns the addresses of CASPaxos nodes that were added later |
 //! | `replica_status`, `standby`, `election_timeout` | a replica's status and lag |
 //! | `timings` | a node's recent sync time and round trips |
 //! | `scrub` | scrubs of the store, and comparisons of Raft states |
@@ -18,6 +19,7 @@ mod election_timeout;
 mod garbage_collector;
 mod keyspace;
 mod location;
+mod node_list;
 mod replica_status;
 pub(crate) mod scrub;
 mod standby;
@@ -28,6 +30,7 @@ pub use acceptor_admin::{AcceptorAdmin, RescanError, WipeError};
 pub use garbage_collector::{Collector, CollectorView};
 pub use keyspace::ProposerKeyspace;
 pub use location::Location;
+pub use node_list::NodeList;
 pub use replica_status::replica_status;
 pub(crate) use standby::track_learner;
 pub(crate) use timings::timings;

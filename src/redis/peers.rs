@@ -6,17 +6,22 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use client::{Bounds, http_client_to, tls_generation};
+use identity::ClusterId;
 use net::dns::Responder;
 use net::tcp::destination::Destination;
 use os::address::HttpUrl;
 use os::spawn_background;
 use serde::Deserialize;
-use service::Service;
 use tokio::sync::{Notify, broadcast, watch};
+use tokio::task::JoinHandle;
 use tokio::time::timeout;
+
+use crate::frontend::ClientState;
 
 /// How often a peer is polled while this node has subscribers, or until the peer first responds.
 const INTERVAL: Duration = Duration::from_millis(500);
@@ -44,7 +49,8 @@ pub(super) enum Announcement {
 }
 
 pub(super) struct Peers {
-    count: usize,
+    /// How many other nodes there are.
+    count: AtomicUsize,
     /// The nodes that have responded, by name. Some have no Redis listener.
     known: watch::Sender<BTreeMap<String, Option<Address>>>,
     ask_now: Notify,
@@ -54,22 +60,22 @@ pub(super) struct Peers {
 #[derive(Deserialize)]
 struct Version {
     node: String,
+    #[serde(rename = "clusterId")]
+    cluster_id: Option<ClusterId>,
     redis: Option<SocketAddr>,
 }
 
 impl Peers {
-    /// Starts polling `nodes` on the caller's event loop.
-    pub fn start(nodes: BTreeMap<String, HttpUrl>, service: &Service) -> Arc<Peers> {
+    /// Starts polling the other nodes on the caller's event loop.
+    pub fn start(state: &ClientState) -> Arc<Peers> {
         let peers = Arc::new(Peers {
-            count: nodes.len(),
+            count: AtomicUsize::new(0),
             known: watch::Sender::default(),
             ask_now: Notify::new(),
             announcements: broadcast::Sender::new(MAX_UNREAD_ANNOUNCEMENTS),
         });
-        for (name, url) in nodes {
-            spawn_background(peers.clone().follow(name, url, service.clone()));
-        }
-        let (announcements, quorum) = (peers.announcements.clone(), service.quorum.clone());
+        spawn_background(peers.clone().follow_list(state.clone()));
+        let (announcements, quorum) = (peers.announcements.clone(), state.service.quorum.clone());
         spawn_background(async move {
             loop {
                 quorum.lost().await;
@@ -82,9 +88,10 @@ impl Peers {
     /// Lists the other nodes, after waiting briefly for any that have never responded.
     pub async fn list(&self) -> Vec<(String, Address)> {
         let mut known = self.known.subscribe();
-        if known.borrow().len() < self.count {
+        let count = self.count.load(Relaxed);
+        if known.borrow().len() < count {
             self.ask_now.notify_waiters();
-            let _ = timeout(LIST_TIMEOUT, known.wait_for(|it| it.len() == self.count)).await;
+            let _ = timeout(LIST_TIMEOUT, known.wait_for(|it| it.len() >= count)).await;
         }
         self.known()
     }
@@ -106,8 +113,32 @@ impl Peers {
         self.announcements.receiver_count() > 0
     }
 
+    /// Polls each node for as long as the node list has it.
+    async fn follow_list(self: Arc<Self>, mut state: ClientState) {
+        let mut tasks = BTreeMap::<(String, HttpUrl), JoinHandle<()>>::new();
+        loop {
+            let mut others = state.nodes.borrow_and_update().client_urls.clone();
+            others.remove(&state.node);
+            self.count.store(others.len(), Relaxed);
+            let outdated = tasks.extract_if(.., |(name, url), _| others.get(name) != Some(url));
+            for ((name, _), task) in outdated {
+                task.abort();
+                self.known.send_modify(|known| drop(known.remove(&name)));
+            }
+            for node in others {
+                tasks.entry(node).or_insert_with_key(|(name, url)| {
+                    spawn_background(self.clone().follow(name.clone(), url.clone(), state.clone()))
+                });
+            }
+            if state.nodes.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
     /// Polls one node forever. Records its address, and announces each of its outages once.
-    async fn follow(self: Arc<Self>, name: String, url: HttpUrl, service: Service) {
+    async fn follow(self: Arc<Self>, name: String, url: HttpUrl, state: ClientState) {
+        let ClientState { service, cluster_id, .. } = state;
         let destination = Destination::default();
         let mut generation = tls_generation();
         let mut client = new_client(&destination);
@@ -118,7 +149,9 @@ impl Peers {
                 generation = tls_generation();
                 client = new_client(&destination);
             }
-            let version = fetch_version(&client, &url).await.filter(|it| it.node == name);
+            // A node of another cluster may have taken over both the address and the name.
+            let version = fetch_version(&client, &url).await;
+            let version = version.filter(|it| it.node == name && it.cluster_id == cluster_id.get());
             if let Some(version) = &version {
                 destination.report(Responder::Expected);
                 let address = version.redis.map(|listener| reachable(listener, url.host()));

@@ -36,10 +36,8 @@ pub(crate) struct Api {
 impl Api {
     /// Starts monitoring the other nodes on the caller's event loop.
     pub fn start(state: &ClientState, identity: Identity, order: RedisOrder) -> Arc<Api> {
-        let mut others = state.machines.clone();
-        others.remove(&state.node);
         let queues = RedisQueues::new(state.service.registers(), Arc::default());
-        let peers = Peers::start(others, &state.service);
+        let peers = Peers::start(state);
         Arc::new(Api {
             service: state.service.clone(),
             discovery: Discovery::new(identity, peers, state.service.clone()),

@@ -67,6 +67,10 @@ bugs! {
     RetiresTwoAtOnce,
     /// A proposer retires an acceptor that it cannot reach, although another node collects.
     RetiresUnreached,
+    /// A node that does not respond is no longer offered to clients.
+    ForgetsSilentNodes,
+    /// Another cluster's node is offered to clients, because it has taken over a peer address.
+    ListsStrangers,
     /// Configuration steps that hide chosen values are allowed.
     HidesValues,
     /// Against rule 1: an acceptor grants the ballot that it has promised already.

@@ -1,5 +1,6 @@
 //! The protocols on virtual time, and every order of events in small worlds.
 
+mod addresses;
 mod bootstrap;
 mod bugs;
 mod caspaxos;

@@ -68,6 +68,7 @@
 //! |---|---|
 //! | `ballot`, `register` | ballots, and the register of a key: its value, lineage and TTL |
 //! | [`configuration`] | the lists of acceptors, their quorums, the steps that change them, and the record of a repair |
+//! | [`address_book`] | where the other acceptors' nodes serve clients |
 //! | `fence`, `store_version` | the numbers that reveal an outdated proposer or a stale store |
 //! | `message` | requests and replies |
 //! | [`acceptor`] | prepare and accept (rules 1 and 2), and the checks that reject foreign clusters, outdated proposers and stale stores |
@@ -77,6 +78,7 @@
 //! The same code runs in the server and in the simulator (`tests/sim/caspaxos`).
 
 pub mod acceptor;
+pub mod address_book;
 mod ballot;
 pub mod configuration;
 mod fence;

@@ -1,18 +1,21 @@
-//! Queries between nodes outside consensus: a peer's free memory and disk space, its timings and,
-//! after a CASPaxos node starts, the remaining TTLs (*countdowns*) of keys and whether the peer can
-//! reach its acceptor.
+//! Queries between nodes outside consensus: a peer's free memory and disk space, and its timings.
+//! A CASPaxos node also asks where a peer serves clients and, after it starts, for the remaining
+//! TTLs (*countdowns*) of keys and whether the peer can reach its acceptor.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use actix_web::http::StatusCode;
 use caspaxos::Countdown;
+use caspaxos::address_book::Introduction;
 use caspaxos::repair::readiness::ReachRequest;
 use health::Timings;
 use kv::Key;
 use net::chaos::{Chaos, Delivery};
-use serde::Serialize;
+use os::address::HttpUrl;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use service::limits::accountant::CapacityReport;
 use service::node::context::Context;
 
@@ -33,6 +36,19 @@ pub const ROOM_PATH: &str = "/peer/v1/room";
 
 /// The path that returns the node's name and its [`Timings`].
 pub const TIMINGS_PATH: &str = "/peer/v1/timings";
+
+/// The path that returns an [`Introduction`] of a node with an embedded acceptor.
+pub const INTRODUCTION_PATH: &str = "/peer/v1/introduction";
+
+/// A node's name, and its client listener.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ClientListener {
+    pub node: String,
+    /// The address to which the listener is bound.
+    pub bound: IpAddr,
+    /// The URL that the node advertises.
+    pub url: HttpUrl,
+}
 
 const MAX_RESPONSE_BYTES: usize = 1 << 20;
 
@@ -73,6 +89,11 @@ impl InquiryClient {
     /// Fetches the peer's name and timings.
     pub async fn timings(&self) -> Option<(String, Timings)> {
         self.ask(TIMINGS_PATH, (), self.timeout()).await.ok()?
+    }
+
+    /// Asks the peer for its acceptor's name, and where it serves clients.
+    pub async fn introduction(&self) -> Option<Introduction<ClientListener>> {
+        self.ask(INTRODUCTION_PATH, (), self.timeout()).await.ok()?
     }
 
     pub fn url(&self) -> &str {

@@ -43,7 +43,8 @@ pub use batch::{
 pub use discovery::{DiscoveryClient, FOUNDING_PATH, MEMBERS_PATH, discover};
 pub use former_errors::{TYPED_ERRORS_HEADER, erase_error_kinds};
 pub use inquiries::{
-    COUNTDOWNS_PATH, CountdownPage, InquiryClient, REACH_PATH, ROOM_PATH, TIMINGS_PATH,
+    COUNTDOWNS_PATH, ClientListener, CountdownPage, INTRODUCTION_PATH, InquiryClient, REACH_PATH,
+    ROOM_PATH, TIMINGS_PATH,
 };
 pub use link::{Link, LinkLoad};
 pub use metrics::TRAFFIC;

@@ -19,6 +19,7 @@ use crate::frontend::body::{MAX_URL_BYTES, peer_url};
 use crate::http::request::write_options;
 use crate::http::resources::not_here;
 use crate::http::{ApiError, ApiResult, ClientState, State};
+use crate::operations::NodeList;
 
 /// A member in etcd 3.4's format. `isLearner` comes from etcd's v3 API, and is omitted for voters.
 #[derive(Serialize)]
@@ -39,8 +40,8 @@ pub struct Member {
 #[derive(Serialize)]
 struct MemberList {
     members: Vec<Member>,
-    /// The CASPaxos acceptors whose nodes are missing from `members`, because this node's
-    /// deployment file is older than they are.
+    /// The CASPaxos acceptors whose nodes are missing from `members`, because they are newer than
+    /// this node's deployment file, and have not given it an address that other hosts can use.
     #[serde(rename = "unlistedAcceptors", skip_serializing_if = "Vec::is_empty")]
     unlisted_acceptors: Vec<String>,
 }
@@ -106,19 +107,25 @@ fn member_id(name: &str) -> ApiResult<ReplicaId> {
 
 /// `GET /v2/members`: the Raft members or, on CASPaxos, the nodes that serve clients.
 pub async fn all(state: State) -> HttpResponse {
+    let nodes = state.nodes.borrow().clone();
     let members = match state.members() {
         Some(members) => members.into_iter().map(Member::from).collect(),
-        None => client_urls(&state).into_iter().map(|node| proposer(&state, node)).collect(),
+        None => {
+            let mut all = state.context().config.deployment.machines();
+            all.extend(nodes.client_urls.clone());
+            all.into_iter().map(|(name, url)| proposer(&nodes, name, url.to_string())).collect()
+        }
     };
-    let unlisted = state.acceptors().into_iter().flat_map(|it| it.unlisted());
-    let unlisted_acceptors = unlisted.map(|id| id.to_string()).collect();
+    let mut unlisted = state.acceptors().map_or_default(|it| it.unlisted());
+    unlisted.retain(|id| !nodes.introduced.contains(id));
+    let unlisted_acceptors = unlisted.iter().map(ToString::to_string).collect();
     answer(&state, Ok(MemberList { members, unlisted_acceptors }))
 }
 
 /// A CASPaxos node that serves clients. Its id is a hash of its name.
-fn proposer(state: &ClientState, (name, url): (String, String)) -> Member {
+fn proposer(nodes: &NodeList, name: String, url: String) -> Member {
     let id = format!("{:x}", xxh3_64(name.as_bytes()));
-    let is_removed = state.acceptors().is_some_and(|it| it.is_former_node(&name));
+    let is_removed = !nodes.client_urls.contains_key(&name);
     let (peer_urls, client_urls) = (Vec::new(), vec![url]);
     Member { id, name, peer_urls, client_urls, is_learner: false, is_removed }
 }
@@ -151,7 +158,10 @@ pub fn client_urls(state: &ClientState) -> BTreeMap<String, String> {
             let urls = members.into_iter().map(|member| Some((member.name, member.client_url?)));
             urls.flatten().collect()
         }
-        None => state.machines.iter().map(|(name, url)| (name.clone(), url.to_string())).collect(),
+        None => {
+            let urls = &state.nodes.borrow().client_urls;
+            urls.iter().map(|(name, url)| (name.clone(), url.to_string())).collect()
+        }
     }
 }
 

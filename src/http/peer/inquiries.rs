@@ -1,9 +1,13 @@
-//! Responds to other nodes' inquiries outside consensus: free space, timings, TTLs and reachability.
+//! Responds to other nodes' inquiries outside consensus: free space, timings, addresses, TTLs and
+//! reachability.
 
 use actix_web::{FromRequest, HttpRequest, HttpResponse, Resource, ResponseError, web};
+use caspaxos::AcceptorId;
+use caspaxos::address_book::Introduction;
 use net::tls::Caller;
 use peer::{
-    BATCH_CONTENT_TYPE, COUNTDOWNS_PATH, REACH_PATH, ROOM_PATH, TIMINGS_PATH, decode, encode,
+    BATCH_CONTENT_TYPE, COUNTDOWNS_PATH, ClientListener, INTRODUCTION_PATH, REACH_PATH, ROOM_PATH,
+    TIMINGS_PATH, decode, encode,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -17,9 +21,10 @@ use crate::operations::{self, AcceptorAdmin};
 /// An inquiry carries at most a key and the name of a cluster, which fit in this size.
 const MAX_REQUEST_BYTES: usize = 64 << 10;
 
-/// Adds the inquiries about free space and timings, which both Raft and CASPaxos nodes serve.
+/// Adds the inquiries that need no proposer.
 pub fn add_common(config: &mut web::ServiceConfig) {
     config.service(inquiry(ROOM_PATH, room)).service(inquiry(TIMINGS_PATH, timings));
+    config.service(inquiry(INTRODUCTION_PATH, introduction));
 }
 
 /// Adds CASPaxos's routes to a peer listener.
@@ -51,6 +56,22 @@ async fn room(request: HttpRequest, payload: web::Payload, state: SharedState) -
 async fn timings(request: HttpRequest, payload: web::Payload, state: SharedState) -> HttpResponse {
     let measure = || operations::timings(request.app_data(), request.app_data());
     respond(&request, payload, &state, async |()| Some((&state.node, measure()))).await
+}
+
+async fn introduction(
+    request: HttpRequest,
+    payload: web::Payload,
+    state: SharedState,
+) -> HttpResponse {
+    let deployment = &state.context.config.deployment;
+    let clients = || {
+        let cluster = request.app_data::<AcceptorAdmin>()?.cluster()?;
+        let (bound, url) = (deployment.listen.client?.ip(), deployment.client_url()?);
+        Some((cluster, ClientListener { node: state.node.clone(), bound, url }))
+    };
+    let introduce =
+        |(id, _): &(AcceptorId, _)| Introduction { acceptor: id.clone(), clients: clients() };
+    respond(&request, payload, &state, async |()| state.acceptor.as_ref().map(introduce)).await
 }
 
 fn acceptors(request: &HttpRequest) -> &AcceptorAdmin {

@@ -39,7 +39,7 @@ impl AcceptorAdmin {
             }
             Some(_) | None => false,
         };
-        now.acceptors().filter(is_unlisted).cloned().collect()
+        now.members().iter().filter(is_unlisted).cloned().collect()
     }
 
     /// Maps the addresses of all acceptors so far to places, and returns the places that have no

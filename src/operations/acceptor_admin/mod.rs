@@ -25,6 +25,7 @@ use caspaxos::{
 };
 use futures::stream::{FuturesUnordered, StreamExt, TryStreamExt};
 use health::status::ProposerStatus;
+use identity::ClusterId;
 use kv::{Command, Key, KeyResponse, Record, RequestError, Submission};
 use serde::Serialize;
 use service::limits::admission::Admitter;
@@ -159,7 +160,14 @@ impl AcceptorAdmin {
 
     /// Where an acceptor is. The deployment file overrides the configuration.
     pub(crate) fn location(&self, now: &Configuration, id: &AcceptorId) -> Option<Location> {
-        self.deployed_address(id).or(now.addresses.get(id))?.0.parse().ok()
+        let of_repaired = || now.repairing().filter(|target| target.id == *id)?.address;
+        let listed = self.deployed_address(id).or(now.addresses.get(id)).cloned();
+        listed.or_else(of_repaired)?.0.parse().ok()
+    }
+
+    /// The cluster's ID, once it is known.
+    pub(crate) fn cluster(&self) -> Option<ClusterId> {
+        self.view.cluster().get()
     }
 
     /// The proposer's ID.

@@ -46,7 +46,7 @@ impl Node {
             service: plain_proposers::service(Admitter::new(Default::default()), run),
             node: "n1".into(),
             cluster: "test".into(),
-            machines: Default::default(),
+            nodes: gryadka::operations::NodeList::fixed(Default::default()),
             configuration: Configurations::Fixed(json!({})),
             protocol,
             v2_reads: Consistency::Linearizable,

@@ -1,5 +1,6 @@
 //! The steps of docs/run/node-operations.md: a host is replaced, and later a backup is restored.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::process::{Command, Output};
 
@@ -7,8 +8,8 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::support::{
-    Process, Protocol, directory, file_at, own_address, program, require, start, wait_until,
-    with_long_timeouts,
+    Process, Protocol, directory, file_at, get, own_address, program, require, start,
+    wait_for_value, wait_until, with_long_timeouts,
 };
 
 on_both_protocols! {
@@ -34,6 +35,11 @@ impl Hosts {
         let mut file = file_at(&self.address, self.protocol, 4);
         for section in file.as_object_mut().unwrap().values_mut().filter_map(Value::as_object_mut) {
             section.retain(|name, _| nodes.contains(&name[1..].parse().unwrap()));
+            for (name, node) in section.iter_mut().filter(|(_, it)| it["listen"].is_object()) {
+                if self.protocol == Protocol::Caspaxos {
+                    node["listen"]["redis"] = format!("{}:638{}", self.address, &name[1..]).into();
+                }
+            }
             for proposer in section.values_mut().filter(|it| it["quorum"].is_object()) {
                 proposer["acceptors"] = json!(listed.map(|number| format!("a{number}")));
                 proposer["quorum"] = json!({ "read": 2, "write": 2 });
@@ -124,6 +130,39 @@ fn the_updated_files_serve_a_restart_a_repair_and_a_restore(protocol: Protocol) 
     let _nodes = [1, 2, 4].map(|number| hosts.start(number, &["--await-restore"]));
     hosts.run("restore monday.backup --command-timeout 2m");
     assert_eq!(hosts.run("get color").trim_end(), "green");
+}
+
+#[test]
+fn running_nodes_learn_of_the_new_node_and_forget_the_old_one() {
+    let hosts = Hosts::new(Protocol::Caspaxos);
+    let mut nodes = [1, 2, 3].map(|number| hosts.start(number, &[]));
+    hosts.run("status --wait 2m");
+    let sentinels = |number: u16| {
+        let client = redis::Client::open((hosts.address.as_str(), 6380 + number)).unwrap();
+        let listed = redis::cmd("SENTINEL").arg(&["SENTINELS", "mymaster"]).clone();
+        let listed: Vec<BTreeMap<String, String>> =
+            listed.query(&mut crate::api::redis::open(&client)).unwrap();
+        Vec::from_iter(listed.into_iter().map(|it| format!("{} {}", it["name"], it["port"])))
+    };
+    wait_for_value(["p2 6382", "p3 6383"], || sentinels(1));
+    nodes[2].kill();
+    nodes[2] = hosts.replace();
+    wait_for_value(["p2 6382", "p4 6384"], || sentinels(1));
+    wait_for_value(["p1 6381", "p4 6384"], || sentinels(2));
+    wait_for_value(["p1 6381", "p2 6382"], || sentinels(4));
+    let url = |number| format!("http://{}:800{number}", hosts.address);
+    let machines = || get(&format!("{}/v2/machines", url(1))).text().to_owned();
+    assert_eq!(machines(), [1, 2, 4].map(url).join(", "));
+    let mut status = Command::new(program("gryadkactl"));
+    status.args(["status", "--endpoints", &url(1)]);
+    wait_until("the report covers the new node", || {
+        let output = status.output().unwrap();
+        output.status.success() && String::from_utf8_lossy(&output.stdout).contains("p4")
+    });
+
+    nodes[2].kill();
+    wait_until("the report misses the new node", || !status.output().unwrap().status.success());
+    assert_eq!(sentinels(1), ["p2 6382", "p4 6384"], "silence is not a removal");
 }
 
 fn a_restore_that_waits_for_a_replaced_host_names_the_cluster_file(protocol: Protocol) {

@@ -1,7 +1,7 @@
 //! The record of the acceptor under repair in a configuration. `repair/mod.rs` decides when
 //! to take each of its steps.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -87,6 +87,11 @@ impl Configuration {
     /// The acceptor that is being repaired.
     pub fn repairing(&self) -> Option<RepairTarget> {
         serde_json::from_str(&self.addresses.get(&ENTRY.into())?.0).ok()
+    }
+
+    /// All acceptors of the cluster, including one that a repair has taken out of the lists.
+    pub fn members(&self) -> BTreeSet<AcceptorId> {
+        self.acceptors().cloned().chain(self.repairing().map(|target| target.id)).collect()
     }
 
     /// Copies the entry for the acceptor under repair from the step's addresses (`named`), or else

@@ -37,7 +37,7 @@ struct Member {
 /// One node's list of the members.
 struct MemberList {
     members: Vec<Member>,
-    /// The CASPaxos acceptors whose nodes were added after this node had read its deployment file.
+    /// The CASPaxos acceptors of whose nodes it knows no client address.
     unlisted: Vec<String>,
 }
 
@@ -63,7 +63,7 @@ impl ClusterHandle {
                 return (self.clone(), Skipped(vec![("other members".into(), why)]));
             }
         };
-        // Another node may have started with a newer deployment file.
+        // Another node may know more, such as the new node itself.
         while !listed.unlisted.is_empty()
             && let Some((node, _)) = live.find(|(_, (_, id))| id == cluster)
         {
@@ -92,8 +92,8 @@ impl ClusterHandle {
                 Err(why) => skipped.0.push((name, why)),
             }
         }
-        let why = "the node of this acceptor is newer than the others' deployment files; give it \
-                   in --endpoints, or restart them with the current files";
+        let why = "the node of this acceptor has not given the others its client address; start it, \
+                   or give it in --endpoints";
         skipped.0.extend(unlisted.into_iter().map(|acceptor| (acceptor, why.into())));
         (ClusterHandle { nodes: nodes.into(), ..self.clone() }, skipped)
     }
