@@ -7,7 +7,7 @@ use std::thread::JoinHandle;
 
 use acceptor_store::{
     AcceptorIdentity, AcceptorStore, ConfigurationFileError, EmbeddedStore, RedisError, RedisStore,
-    SafetyCopyStore, StoreError, read_configuration,
+    SafetyCopyStore, read_configuration,
 };
 use actix::{Addr, Arbiter, ArbiterHandle, Recipient};
 use caspaxos::{AcceptorAddress, AcceptorId, Configuration, Settings};
@@ -26,7 +26,7 @@ use service::Service;
 use service::limits::admission::Admitter;
 use service::node::clocks;
 use service::node::context::Context;
-use storage::{DataDirectory, OpenError};
+use storage::DataDirectory;
 
 use super::error::StartError;
 use super::store::acceptor_repair::{CorruptStore, MonitoredStore};
@@ -60,10 +60,8 @@ pub fn start_own_acceptor(
     let open = |disk: &mut NodeDisk| {
         let opened = disk.get().and_then(|it| {
             let mut store =
-                EmbeddedStore::new(it, disk.directory(), identity.clone(), rand::random())?;
-            let directory = disk.directory().display().to_string();
-            let failed =
-                |error: StoreError| OpenError::Failed { directory, why: error.to_string() };
+                EmbeddedStore::new(it.clone(), disk.directory(), identity.clone(), rand::random())?;
+            let failed = |error| it.open_error(disk.directory(), error);
             store.note_tail(deployment.self_repair).map_err(failed).map(|()| store)
         });
         let store = opened.map_err(unopened)?;
