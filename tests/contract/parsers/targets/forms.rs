@@ -72,7 +72,7 @@ fn state(store: Store) -> ClientState {
         node: "p1".into(),
         cluster: "demo".into(),
         cluster_id: Default::default(),
-        machines: Default::default(),
+        nodes: tokio::sync::watch::channel(Default::default()).1,
         configuration: Configurations::Fixed(Default::default()),
         protocol: Protocol::Raft,
         v2_reads: Default::default(),
