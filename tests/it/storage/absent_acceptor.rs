@@ -144,6 +144,11 @@ fn without_self_repair_the_messages_name_the_cause_and_the_remedy() {
     };
     flood(&cluster, explains);
     wait_until("status says the same", || explains(&gryadkactl(&cluster, "status")));
+    let mut status = Command::new(program("gryadkactl"));
+    status.args(["status", "--endpoints", &cluster.url(0)]);
+    wait_until("also through a client address", || {
+        explains(&String::from_utf8(status.output().unwrap().stdout).unwrap())
+    });
     assert_eq!(configuration(&cluster)["configVersion"], 1);
 
     let shown = gryadkactl(&cluster, "acceptors shrink a3");

@@ -72,6 +72,8 @@ impl MemoryUse {
         let public = MemoryUse {
             growing: self.growing,
             top_client: self.top_client,
+            // It names only the acceptors that do not serve, as a rejected write does.
+            uncollected: self.uncollected,
             ..MemoryUse::default()
         };
         MemoryUse { used_bytes, limit_bytes, is_low, limits_clients, is_full, ..public }

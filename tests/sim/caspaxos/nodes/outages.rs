@@ -201,7 +201,7 @@ impl Scenario {
                 self.world.stop(second);
             }
             1 | 2 => {
-                drop(self.world.links.insert((self.others[0], self.absent), Link::DropsReplies))
+                self.world.links.insert((self.others[0], self.absent), Link::DropsReplies);
             }
             _ => {}
         }
