@@ -54,28 +54,20 @@ class Wan:
     def __init__(self, size: int, is_ipv6: bool = False) -> None:
         self.sites = range(size)
         self.is_ipv6 = is_ipv6
-        self.hosts = [
-            f"2001:db8::{n + 1}" if is_ipv6 else f"192.0.2.{n + 1}" for n in self.sites
-        ]
+        self.hosts = [f"2001:db8::{n + 1}" if is_ipv6 else f"192.0.2.{n + 1}" for n in self.sites]
         self.home = own_namespace()
         self.namespaces: list[int] = []
         self.tunnels: list[int] = []
         self.links = multiprocessing.RawArray("d", [*Link()] * size * size)
         # Only a forked process inherits the tunnels.
-        self.relay = multiprocessing.get_context("fork").Process(
-            target=self._relay, daemon=True
-        )
+        self.relay = multiprocessing.get_context("fork").Process(target=self._relay, daemon=True)
 
     def __enter__(self) -> Self:
         for host in self.hosts:
             check(LIBC.unshare(CLONE_NEWNET))
             self.namespaces.append(own_namespace())
             self.tunnels.append(os.open("/dev/net/tun", os.O_RDWR | os.O_NONBLOCK))
-            fcntl.ioctl(
-                self.tunnels[-1],
-                TUNSETIFF,
-                struct.pack("16sH", b"wan", TUN_WITHOUT_HEADERS),
-            )
+            fcntl.ioctl(self.tunnels[-1], TUNSETIFF, struct.pack("16sH", b"wan", TUN_WITHOUT_HEADERS))
             address = f"{host}/64 nodad" if self.is_ipv6 else f"{host}/24"
             network = "2001:db8::/64 metric 256" if self.is_ipv6 else "192.0.2.0/24"
             commands = (
@@ -131,9 +123,7 @@ class Wan:
                     target = packet[39 if packet[0] >> 4 == 6 else 19] - 1
                     if target not in self.sites:
                         continue
-                    round_trip, loss, bits_per_second = self.links[
-                        self._fields(source, target)
-                    ]
+                    round_trip, loss, bits_per_second = self.links[self._fields(source, target)]
                     now = time.monotonic()
                     begins = max(now, busy_until.get((source, target), now))
                     if random.random() >= loss and begins < now + QUEUE_SECONDS:
