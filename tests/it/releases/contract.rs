@@ -1,4 +1,4 @@
-//! What the manual of release 0.9.0 shows keeps working. The files in `contract/` record it, so
+//! What the manual of release 0.10.0 shows keeps working. The files in `contract/` record it, so
 //! change them only together with an upgrade step in the changelog.
 //!
 //! - `client.rs` uses the public API of the `client` crate, which is all that the examples use.
@@ -68,6 +68,17 @@ fn commands_and_options_remain() {
         for option in expected_options.split_whitespace() {
             assert!(found.iter().any(|it| it == option), "{expected_usage}: no {option}");
         }
+    }
+}
+
+#[test]
+fn the_checks_of_gryadka_etcd_remain() {
+    let output = Command::new(program("gryadka-etcd")).arg("--help").output().unwrap();
+    let help = String::from_utf8(output.stdout).unwrap();
+    for check in ["--check", "--rehearse", "--check-return"] {
+        let usage = format!("    gryadka-etcd {check}");
+        let mut rests = help.lines().filter_map(|line| line.strip_prefix(&usage));
+        assert!(rests.any(|rest| rest.starts_with([' ', '['])), "no {check} in {help}");
     }
 }
 

@@ -1,4 +1,4 @@
-//! A program against the `client` crate of release 0.9.0. It only has to compile.
+//! A program against the `client` crate of release 0.10.0. It only has to compile.
 
 #![allow(dead_code, reason = "nothing here runs")]
 
@@ -118,6 +118,7 @@ async fn coordination(mut store: Connection) -> Result<(), Box<dyn Error>> {
 async fn operator(security: &Security, pin: &ClusterPin) -> Result<(), OperatorError> {
     let node = Operator::new("").with_security(security).with_pin(pin).on_behalf_of(Some(""));
     let _: (&str, Option<String>) = (node.url(), node.cluster_id(TIME).await?);
+    let _: (Option<String>, Value) = node.identify(TIME).await?;
     let _: Option<u64> = node.etcd_index(TIME).await?;
     let _: [Value; 6] = [
         node.get("", TIME).await?,
