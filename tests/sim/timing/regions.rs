@@ -261,7 +261,7 @@ fn an_expiry_does_not_wait_in_line() {
     world.proposers[0].observe(Default::default());
     world.increment(Duration::ZERO, 0, Lifetime::Ttl(SECOND));
     let created = world.next_answer().expect("it is answered");
-    let ticket = Ballot { counter: 2, proposer: "p3".parse().unwrap(), ..Ballot::ZERO };
+    let ticket = Ballot { counter: 3, proposer: "p3".parse().unwrap(), ..Ballot::ZERO };
     let heard = Event::Preempted { key: hot(), by: ticket };
     world.schedule(SECOND * 9 / 10, 0, Happening::At(heard));
     while world.proposers[0].ttl_counts().1 == 0 {
@@ -323,6 +323,24 @@ fn a_rival_that_has_finished_costs_nothing() {
 fn finds_a_wait_for_a_cached_promise() {
     let _planted = Bug::WaitsForCachedPromise.plant();
     assert!(write_after_a_finished_rival() > SECOND / 2);
+}
+
+#[test]
+fn a_rival_that_never_uses_its_ticket_is_ignored_for_a_while() {
+    let mut world = world_with(&in_the_papers_regions(&[0, 1, 2]));
+    let ticket = Ballot { counter: 3, proposer: "p3".parse().unwrap(), ..Ballot::ZERO };
+    for repeat in 0..200 {
+        let heard = Event::Preempted { key: hot(), by: ticket };
+        world.schedule(SECOND / 10 * repeat, 0, Happening::At(heard));
+    }
+    world.ask(SECOND / 20, 0, "hot", Command::Add(1));
+    let mut long_waits = Vec::new();
+    while let Some(answer) = world.next_answer().filter(|it| it.at < END) {
+        answer.result.expect("it is done");
+        long_waits.extend(Some(answer.took.as_secs()).filter(|_| answer.took > TWO_PHASES));
+        world.ask(answer.at, 0, "hot", Command::Add(1));
+    }
+    assert_eq!(long_waits, [2, 2], "it gets a second chance after ten seconds");
 }
 
 #[test]

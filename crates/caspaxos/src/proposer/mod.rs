@@ -58,6 +58,7 @@ pub use observer::{Countdown, Notice, ObserverSettings, WatcherId};
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 use round::Round;
+use round::line::{GAVE_UP, Lines};
 use round::queue::{Pending, Requester};
 use round::state::{Phase, Work};
 pub use settings::{Counts, Load, Settings};
@@ -139,7 +140,7 @@ impl Proposer {
             cached: Cache::new(settings.cached_bytes),
             contests: Cache::new(round::contention::CONTESTS_BYTES),
             large_keys: round::large_keys::LargeKeys::new(),
-            lines: round::line::Lines::new(),
+            lines: Lines::new(),
             hears_rivals: false,
             rounds: 0,
             counts: Counts::default(),
@@ -330,7 +331,7 @@ impl Proposer {
 
     fn after_work(&mut self, key: &Key, is_idle: bool) {
         if is_idle && let Some(mut work) = self.works.remove(key) {
-            Round { key, work: &mut work, context: &mut self.context }.return_ticket();
+            Round { key, work: &mut work, context: &mut self.context }.return_ticket(GAVE_UP);
         }
         // Compute the remaining TTLs now, before the observer drops the timers of replaced leases.
         while let Some((id, mut leases)) = self.context.answered_leases.pop() {

@@ -7,26 +7,40 @@ use kv::{ByteSize, Cache, Key};
 use crate::ballot::Ballot;
 use crate::proposer::event::Instant;
 
-const MEMORY_BYTES: usize = 1 << 20;
+/// The ticket number of a proposer that has left the line without using its turn.
+pub const GAVE_UP: u64 = 0;
+/// The ticket number of a proposer that has had its turn.
+pub const DONE: u64 = 1;
+/// The ticket number for commands that cannot wait. All other tickets are higher.
+pub const URGENT: u64 = 2;
 
-#[derive(Clone, Copy)]
-struct Ticket {
-    ballot: Ballot,
+const MEMORY_BYTES: usize = 1 << 20;
+/// How many pauses a rival may cause without completing a turn. By default they add up to 2 s,
+/// which is four of the longest round trips that are supported.
+const MAX_PAUSES: u32 = 20;
+/// How long the tickets of a rival that has caused more pauses are ignored.
+const IGNORED_FOR: Duration = Duration::from_secs(10);
+
+#[derive(Clone, Copy, Default)]
+struct Rival {
+    ticket: Ballot,
     /// When the rival counts as dead, unless it repeats the ticket.
     expires_at: Instant,
+    /// How often this proposer has paused for it since its last complete turn.
+    pauses: u32,
+    ignored_until: Instant,
 }
 
 #[derive(Clone, Default)]
 struct Line {
-    /// The latest ticket of each rival.
-    tickets: Vec<Ticket>,
+    rivals: Vec<Rival>,
     /// The highest number so far. Reusing a lower one would pass rivals that are not heard yet.
     last_number: u64,
 }
 
 impl ByteSize for Line {
     fn size_bytes(&self) -> usize {
-        size_of_val(&self.tickets[..])
+        size_of_val(&self.rivals[..])
     }
 }
 
@@ -39,32 +53,54 @@ impl Lines {
         Lines(Cache::new(MEMORY_BYTES))
     }
 
-    /// A key's tickets that have not expired, including those that were returned lately.
+    /// A key's valid tickets, including those that were returned lately.
     pub fn tickets(&mut self, key: &Key, now: Instant) -> Vec<Ballot> {
-        self.0.evict_expired(|line| line.tickets.iter().all(|it| it.expires_at <= now));
+        let is_forgotten = |it: &Rival| it.expires_at.max(it.ignored_until) <= now;
+        self.0.evict_expired(|line| line.rivals.iter().all(is_forgotten));
         if self.0.is_empty() {
             return Vec::new();
         }
-        let tickets = self.0.get(key).into_iter().flat_map(|line| &line.tickets);
-        tickets.filter(|it| now < it.expires_at).map(|it| it.ballot).collect()
+        let rivals = self.0.get(key).into_iter().flat_map(|line| &line.rivals);
+        let valid = rivals.filter(|it| (it.ignored_until..it.expires_at).contains(&now));
+        valid.map(|it| it.ticket).collect()
     }
 
     /// Records a rival's ticket in place of its previous one. Returns the time between the two.
-    pub fn note(&mut self, key: &Key, ballot: Ballot, expires_at: Instant) -> Duration {
-        let mut line = self.0.take(key).unwrap_or_default();
-        let previous = line.tickets.extract_if(.., |it| it.ballot.same_author(&ballot)).next();
-        line.tickets.push(Ticket { ballot, expires_at });
-        line.last_number = line.last_number.max(ballot.counter);
-        self.0.insert(key.clone(), line);
-        previous.map_or_default(|it| expires_at.saturating_sub(it.expires_at))
+    pub fn note(&mut self, key: &Key, ticket: Ballot, expires_at: Instant) -> Duration {
+        self.update(key, |line| {
+            let known = line.rivals.extract_if(.., |it| it.ticket.same_author(&ticket)).next();
+            let previous = known.unwrap_or(Rival { expires_at, ..Rival::default() });
+            let pauses = if ticket.counter == DONE { 0 } else { previous.pauses };
+            line.rivals.push(Rival { ticket, expires_at, pauses, ..previous });
+            line.last_number = line.last_number.max(ticket.counter);
+            expires_at.saturating_sub(previous.expires_at)
+        })
     }
 
-    /// Draws a number above `least` and above all that the key's line has had.
-    pub fn next_number(&mut self, key: &Key, least: u64) -> u64 {
+    /// Records a pause for the ticket that is first in line. This keeps a rival on a broken link,
+    /// which repeats its ticket but never gets a round through, from blocking the key.
+    pub fn note_pause(&mut self, key: &Key, ticket: Ballot, now: Instant) {
+        self.update(key, |line| {
+            let Some(rival) = line.rivals.iter_mut().find(|it| it.ticket == ticket) else { return };
+            rival.pauses += 1;
+            if rival.pauses > MAX_PAUSES {
+                (rival.pauses, rival.ignored_until) = (0, now + IGNORED_FOR);
+            }
+        });
+    }
+
+    /// Draws a number above all that the key's line has had.
+    pub fn next_number(&mut self, key: &Key) -> u64 {
+        self.update(key, |line| {
+            line.last_number = line.last_number.max(URGENT).saturating_add(1);
+            line.last_number
+        })
+    }
+
+    fn update<T>(&mut self, key: &Key, change: impl FnOnce(&mut Line) -> T) -> T {
         let mut line = self.0.take(key).unwrap_or_default();
-        let number = line.last_number.max(least).saturating_add(1);
-        line.last_number = number;
+        let result = change(&mut line);
         self.0.insert(key.clone(), line);
-        number
+        result
     }
 }

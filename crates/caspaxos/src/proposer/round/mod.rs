@@ -25,8 +25,7 @@ use std::time::Duration;
 use identity::is_planted;
 use kv::Key;
 use queue::Proposal;
-use state::{Phase, ReadState, Turn, Work, note};
-use thrifty::Recipients;
+use state::{Phase, ReadState, Recipients, Turn, Work, note};
 
 use super::context::{CachedPromise, Context};
 use crate::ballot::Ballot;
@@ -143,7 +142,7 @@ impl Round<'_> {
         let accepted = Vec::new();
         self.work.phase = Phase::Accepting { next, value: value.clone(), accepted, outcomes };
         self.start(RegisterRequest::Accept { ballot, value, next });
-        self.return_ticket();
+        self.return_ticket(line::DONE);
     }
 
     /// Sends a phase's request. Reads and prepares may go to a quorum only; accepts go to all.
@@ -342,7 +341,7 @@ impl Round<'_> {
         (self.work.failures, self.work.timeouts, self.work.turn_at) = (0, 0, None);
         self.work.prolonged_since = None;
         self.work.yielding_since = None;
-        self.return_ticket();
+        self.return_ticket(line::DONE);
         self.work.turn = Turn::default();
         self.begin();
     }

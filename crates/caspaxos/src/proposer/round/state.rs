@@ -13,6 +13,12 @@ use crate::register::annotation::Version;
 /// Acceptors of one round. The usual three need no allocation.
 pub type Acceptors = SmallVec<AcceptorId, 3>;
 
+/// The acceptors of a phase: those to ask now, and those to ask only if one of them fails.
+pub struct Recipients {
+    pub asked: Acceptors,
+    pub left_out: Acceptors,
+}
+
 /// The current phase of a round.
 #[derive(Clone, Debug, Default)]
 pub enum Phase {

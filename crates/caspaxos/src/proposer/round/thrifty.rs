@@ -10,7 +10,7 @@
 use std::time::Duration;
 
 use super::Round;
-use super::state::{Acceptors, Phase};
+use super::state::{Acceptors, Phase, Recipients};
 use crate::configuration::AcceptorId;
 use crate::message::RegisterRequest;
 use crate::proposer::context::Context;
@@ -21,12 +21,6 @@ const PROMPT: Duration = Duration::from_millis(2);
 const AVOIDED_FOR: Duration = Duration::from_secs(1);
 /// If a round trip takes this long, all acceptors are asked, so that the nearest quorum decides.
 const DISTANT: Duration = Duration::from_millis(10);
-
-/// The acceptors of a phase: those to ask now, and those to ask only if one of them fails.
-pub struct Recipients {
-    pub asked: Acceptors,
-    pub left_out: Acceptors,
-}
 
 impl Context {
     /// Records that an acceptor has replied, or that no reply will come.

@@ -10,13 +10,15 @@
 //! uses such a ballot, and an acceptor rejects it like any other prepare that is too low.
 //!
 //! There is no leader. A ticket covers one key and one round, and expires unless it is repeated, so
-//! a dead rival costs one wait. Renewals and expiries do not wait at all. None of this affects
-//! safety, because ballots still decide between proposers that go ahead together.
+//! a dead rival costs one wait. A rival that wastes its turns is ignored for a while. Renewals and
+//! expiries do not wait at all. None of this affects safety, because ballots still decide between
+//! proposers that go ahead together.
 
 use identity::is_planted;
 use kv::Key;
 
 use super::Round;
+use super::line::{GAVE_UP, URGENT};
 use super::state::{Phase, Turn};
 use crate::ballot::{Ballot, Incarnation};
 use crate::message::{RegisterRequest, Request};
@@ -24,10 +26,6 @@ use crate::proposer::Proposer;
 
 /// The incarnation in a ticket's ballot, which sets it apart from the ballots of rounds.
 const OF_TICKETS: Incarnation = Incarnation(0);
-/// The ticket number of a proposer that has left the line.
-const RETURNED: u64 = 0;
-/// The ticket number for commands that cannot wait. All other tickets are higher.
-const URGENT: u64 = 1;
 /// How many lost rounds a ticket survives. Its first ballot may be too low, and its next round may
 /// meet a rival that had not heard of it yet.
 const MAX_LOST_ROUNDS: u32 = 3;
@@ -44,7 +42,7 @@ impl Proposer {
         let expires_at = self.context.now + self.context.settings.round_timeout * 3 / 2;
         let phase_time = self.context.lines.note(&key, by, expires_at);
         self.at_work(&key, |round| {
-            if by.counter == RETURNED && matches!(round.work.phase, Phase::BackingOff) {
+            if by.counter < URGENT && matches!(round.work.phase, Phase::BackingOff) {
                 // The pause keeps the next prepare from overtaking the rival's accept.
                 round.pause(phase_time.min(round.context.settings.round_timeout) / 8);
             }
@@ -62,12 +60,12 @@ impl Round<'_> {
         }
         let own = self.work.turn.ticket.map(|number| self.ticket(number));
         let is_ahead = |it: &Ballot| {
-            it.counter != RETURNED
+            it.counter >= URGENT
                 && (own.is_none_or(|own| *it < own) || is_planted!(WaitsForLaterTickets))
         };
-        if !self.rival_tickets().iter().any(is_ahead) || self.work.waiting.cannot_wait() {
-            return false;
-        }
+        let first = self.rival_tickets().into_iter().filter(is_ahead).min();
+        let Some(first) = first.filter(|_| !self.work.waiting.cannot_wait()) else { return false };
+        self.context.lines.note_pause(self.key, first, self.context.now);
         self.work.is_contended = true;
         self.pause(self.context.settings.longest_backoff);
         true
@@ -89,7 +87,7 @@ impl Round<'_> {
         if has_rivals && work.waiting.cannot_wait() {
             work.turn.ticket = Some(URGENT);
         } else if has_rivals && work.turn.ticket.is_none() {
-            work.turn.ticket = Some(context.lines.next_number(key, URGENT));
+            work.turn.ticket = Some(context.lines.next_number(key));
         }
     }
 
@@ -99,16 +97,16 @@ impl Round<'_> {
         if self.work.is_contended && self.work.turn.lost_rounds <= MAX_LOST_ROUNDS {
             self.take_ticket();
         } else {
-            self.return_ticket();
+            self.return_ticket(GAVE_UP);
             self.work.turn = Turn { wanted_since: self.work.turn.wanted_since, ..Turn::default() };
         }
         self.work.turn.ticket.is_some()
     }
 
-    /// Lets the next rival go ahead.
-    pub(in crate::proposer) fn return_ticket(&mut self) {
+    /// Lets the next rival go ahead. `number` is `DONE` or `GAVE_UP`.
+    pub(in crate::proposer) fn return_ticket(&mut self, number: u64) {
         if self.work.turn.is_announced {
-            self.announce(RETURNED);
+            self.announce(number);
         }
     }
 
@@ -128,7 +126,7 @@ impl Round<'_> {
     }
 
     fn announce(&mut self, number: u64) {
-        self.work.turn.is_announced = number != RETURNED;
+        self.work.turn.is_announced = number >= URGENT;
         let prepare = RegisterRequest::Prepare { ballot: self.ticket(number) };
         self.context.send_to_all(Request::Register(self.key.clone(), prepare));
     }
