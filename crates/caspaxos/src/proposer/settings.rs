@@ -17,7 +17,7 @@ pub struct Settings {
     /// The lower bound of the round-trip estimate. Back-offs are multiples of that estimate.
     pub round_trip: Duration,
     /// The longest back-off on a key without contention. A proposer that loses a key to its rivals
-    /// for this long takes a ticket for a turn, and repeats the ticket at this interval.
+    /// for this long takes a ticket for a turn, and looks at the line at this interval.
     pub longest_backoff: Duration,
     /// How many commands one round applies at most.
     pub commands_per_round: usize,

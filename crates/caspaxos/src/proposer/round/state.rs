@@ -114,8 +114,8 @@ pub struct Turn {
     pub wanted_since: Option<Instant>,
     /// The number of its ticket.
     pub ticket: Option<u64>,
-    /// Whether the rivals know the ticket. After an accept, it is kept only in case that fails.
-    pub is_announced: bool,
+    /// When the ticket was last sent. After an accept, it is kept unsent in case that fails.
+    pub announced_at: Option<Instant>,
     pub lost_rounds: u32,
 }
 

@@ -54,17 +54,22 @@ impl Round<'_> {
     /// Pauses instead of beginning a change if a rival is ahead in line. Returns whether it did.
     pub(super) fn wait_in_line(&mut self) -> bool {
         self.take_ticket();
-        if let Some(number) = self.work.turn.ticket {
-            self.announce(number);
-            self.allow_for_the_line();
-        }
         let own = self.work.turn.ticket.map(|number| self.ticket(number));
         let is_ahead = |it: &Ballot| {
             it.counter >= URGENT
                 && (own.is_none_or(|own| *it < own) || is_planted!(WaitsForLaterTickets))
         };
         let first = self.rival_tickets().into_iter().filter(is_ahead).min();
-        let Some(first) = first.filter(|_| !self.work.waiting.cannot_wait()) else { return false };
+        let first = first.filter(|_| !self.work.waiting.cannot_wait());
+        // Repeat a waiting ticket seldom, because a congested link would replay it for long.
+        let repeats_at = |sent_at| sent_at + self.context.settings.round_timeout / 2;
+        let is_due =
+            self.work.turn.announced_at.is_none_or(|it| self.context.now >= repeats_at(it));
+        if let Some(number) = self.work.turn.ticket.filter(|_| is_due || first.is_none()) {
+            self.announce(number);
+            self.allow_for_the_line();
+        }
+        let Some(first) = first else { return false };
         self.context.lines.note_pause(self.key, first, self.context.now);
         self.work.is_contended = true;
         self.pause(self.context.settings.longest_backoff);
@@ -105,7 +110,7 @@ impl Round<'_> {
 
     /// Lets the next rival go ahead. `number` is `DONE` or `GAVE_UP`.
     pub(in crate::proposer) fn return_ticket(&mut self, number: u64) {
-        if self.work.turn.is_announced {
+        if self.work.turn.announced_at.is_some() {
             self.announce(number);
         }
     }
@@ -126,7 +131,7 @@ impl Round<'_> {
     }
 
     fn announce(&mut self, number: u64) {
-        self.work.turn.is_announced = number >= URGENT;
+        self.work.turn.announced_at = (number >= URGENT).then_some(self.context.now);
         let prepare = RegisterRequest::Prepare { ballot: self.ticket(number) };
         self.context.send_to_all(Request::Register(self.key.clone(), prepare));
     }
