@@ -12,7 +12,7 @@ use super::experiment::{go_inside, shown};
 
 const EXAMPLES: &str = "EXAMPLES:
     perseus regions
-        compares both protocols and etcd
+        compares both protocols and etcd in the CASPaxos paper's regions
     perseus regions --target raft --round-trips 70ms,70ms,70ms";
 
 #[derive(StructOpt)]
@@ -21,11 +21,11 @@ pub struct Arguments {
     /// System to test, as for `perseus experiment`; repeatable (default: caspaxos, raft, etcd2)
     #[structopt(long = "target", number_of_values = 1, value_name = "TARGET")]
     targets: Vec<Target>,
-    /// Round trips between regions A-B, A-C and B-C
+    /// Round trips between regions A-B, A-C and B-C. A leader starts in C
     #[structopt(long, parse(try_from_str = round_trips), value_name = "TIMES")]
-    #[structopt(default_value = "20ms,70ms,140ms")]
+    #[structopt(default_value = "22ms,169ms,189ms")]
     round_trips: [Duration; 3],
-    /// How long to write, and then to read
+    /// Duration of each of the five workloads
     #[structopt(long, parse(try_from_str = parse_duration), value_name = "TIME")]
     #[structopt(default_value = "10s")]
     duration: Duration,

@@ -16,10 +16,11 @@ const RESOLUTION: Duration = Duration::from_micros(100);
 /// The capacity of a netfilter queue, which limits the packets in flight in one direction.
 const MAX_PACKETS: u32 = 1 << 16;
 
-/// Adds the delay `round_trip(from, to)` between each pair of hosts, until this process exits.
+/// Adds the delay `round_trip(from, to)` between each pair of hosts, until this process exits. It
+/// is called for each packet, so the delays may change.
 pub fn separate(
     hosts: &[Host],
-    round_trip: impl Fn(usize, usize) -> Duration,
+    round_trip: impl Fn(usize, usize) -> Duration + Send + 'static,
 ) -> Result<(), HostError> {
     let failed = |error: io::Error| HostError::Failed {
         what: "setting up a netfilter queue".into(),
@@ -30,11 +31,11 @@ pub fn separate(
     {
         fs::write(format!("/proc/sys/net/ipv4/{setting}"), value).map_err(failed)?;
     }
-    let (mut queue, mut delays) = (Queue::open().map_err(failed)?, Vec::new());
+    let (mut queue, mut routes) = (Queue::open().map_err(failed)?, Vec::new());
     for (i, from) in hosts.iter().enumerate() {
         for (j, to) in hosts.iter().enumerate().filter(|(j, _)| *j != i) {
-            let number = delays.len() as u16;
-            delays.push(round_trip(i, j) / 2);
+            let number = routes.len() as u16;
+            routes.push((i, j));
             queue.bind(number).map_err(failed)?;
             queue.set_copy_range(number, 0).map_err(failed)?;
             queue.set_queue_max_len(number, MAX_PACKETS).map_err(failed)?;
@@ -46,20 +47,21 @@ pub fn separate(
     }
     queue.set_nonblocking(true);
     thread::spawn(move || {
-        if let Err(error) = delay_packets(queue, &delays) {
+        let delay = |number: usize| round_trip(routes[number].0, routes[number].1) / 2;
+        if let Err(error) = delay_packets(queue, delay) {
             log::error!("packets between hosts are no longer delivered: {error}");
         }
     });
     Ok(())
 }
 
-fn delay_packets(mut queue: Queue, delays: &[Duration]) -> io::Result<()> {
+fn delay_packets(mut queue: Queue, delay: impl Fn(usize) -> Duration) -> io::Result<()> {
     let mut held = BTreeMap::new();
     for turn in 0_u64.. {
         match queue.recv() {
             Ok(mut packet) => {
                 packet.set_verdict(Verdict::Accept);
-                let due = Instant::now() + delays[usize::from(packet.get_queue_num())];
+                let due = Instant::now() + delay(packet.get_queue_num().into());
                 held.insert((due, turn), packet);
             }
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => thread::sleep(RESOLUTION),

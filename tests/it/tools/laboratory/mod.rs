@@ -165,9 +165,16 @@ fn both_protocols_serve_across_regions() {
     let output = perseus.output().unwrap();
     assert!(output.status.success(), "{output:?}");
     let table = String::from_utf8(output.stdout).unwrap();
-    let round_trips = |row: &str| row.split('|').nth(4)?.trim().parse::<f64>().ok();
-    // On any machine, a write takes at least one round trip.
-    assert_eq!(table.lines().filter_map(round_trips).filter(|it| *it >= 1.0).count(), 6, "{table}");
+    let rows_with = |heading: &str, least: f64| {
+        let mut rows = table.lines().map(|row| row.split('|').map(str::trim));
+        let column = rows.next().unwrap().position(|it| it == heading).expect(heading);
+        let cells = rows.filter_map(|mut row| row.nth(column)?.parse::<f64>().ok());
+        cells.filter(|it| *it >= least).count()
+    };
+    // On any machine, a write takes at least one round trip, and an increment takes two.
+    assert_eq!(rows_with("In round trips to the nearest quorum", 1.0), 6, "{table}");
+    assert_eq!(rows_with("Mean increment, ms", 140.0), 6, "{table}");
+    assert_eq!(rows_with("Mean write of a shared key, ms", 70.0), 6, "{table}");
     let plot = std::fs::read_to_string(directory.path().join("regions.svg")).unwrap();
     assert!(plot.contains("region C"));
 }
