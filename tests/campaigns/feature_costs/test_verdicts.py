@@ -79,5 +79,6 @@ class Verdicts(unittest.TestCase):
         ]:
             with self.subTest(name):
                 self.assertEqual([missed(with_figure(row, name, it)) for it in (most, most + 0.01)], [0, 1])
-        self.assertEqual(missed(with_figure("large-compaction", large_store.ELECTIONS, 0, 0, 0)), 0)
-        self.assertEqual(missed(with_figure("large-compaction", large_store.ELECTIONS, 0, 1, 0)), 1)
+        for name in (large_store.ELECTIONS, large_store.FAILURES):
+            self.assertEqual(missed(with_figure("large-compaction", name, 0, 0, 0)), 0)
+            self.assertEqual(missed(with_figure("large-compaction", name, 0, 1, 0)), 1)

@@ -20,7 +20,9 @@ SINGLE_RENEWALS = {"lease-keepalive", "members-lease-keepalive"}
 LEAST_RATIOS = {it.name: 1.0 for it in rows.FEATURES + rows.VARIANTS if it.name not in SINGLE_RENEWALS}
 LEAST_RATIOS |= dict.fromkeys(["redis-set-nx", "redis-get", "redis-eval-unlock"], 0.8)
 # The highest value of a row's other figures at the large size, and the highest ratio to etcd's.
-MAX_FIGURES = {"large-compaction": {large_store.ELECTIONS: 0, large_store.DISK_LEFT: 0.6}}
+MAX_FIGURES = {
+    "large-compaction": {large_store.ELECTIONS: 0, large_store.FAILURES: 0, large_store.DISK_LEFT: 0.6},
+}
 MAX_FIGURE_RATIOS = {
     "large-catch-up": {large_store.CATCH_UP: 0.5, large_store.LONGEST_PUT: 0.15},
     "large-defragment": {large_store.DISK_PER_LIVE_BYTE: 0.55},
@@ -54,11 +56,11 @@ class Result:
 
 
 def judge_figures(result: Result) -> None:
-    """Prints what a row has recorded besides its cost. One election in any round counts."""
+    """Prints what a row has recorded besides its cost. An election or a failure in any round counts."""
     row, large = result.row.name, result.row.sizes[1]
     for name in result.ours[large][0].figures:
         ours, theirs = ([it.figures[name] for it in side[large]] for side in (result.ours, result.theirs))
-        summary = max(ours) if name == large_store.ELECTIONS else median(ours)
+        summary = max(ours) if name in (large_store.ELECTIONS, large_store.FAILURES) else median(ours)
         figure(f"{row}: {name}", summary, MAX_FIGURES.get(row, {}).get(name))
         if goal := MAX_FIGURE_RATIOS.get(row, {}).get(name):
             ratio = median(own / other for own, other in zip(ours, theirs, strict=True))

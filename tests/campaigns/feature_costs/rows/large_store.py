@@ -18,7 +18,7 @@ PROBE_INTERVAL_SECONDS = 0.02
 # Disk use counts as final once it has not fallen for this long.
 REST_SECONDS = 10
 
-ELECTIONS, LONGEST_PUT = "elections", "longest put, ms"
+ELECTIONS, FAILURES, LONGEST_PUT = "elections", "bursts with a failed put", "longest put, ms"
 CATCH_UP, FREEING = "seconds to catch up", "seconds until the space is free"
 DISK_LEFT, DISK_PER_LIVE_BYTE = "share of disk use left", "disk use over live data"
 
@@ -48,26 +48,29 @@ def term(site: Site) -> int:
 
 @contextmanager
 def writing(site: Site, puts: list[Message]) -> Iterator[None]:
-    """Repeats the puts at the leader during the block, and records the longest wait for all of
-    them. If one fails, so does the row.
+    """Repeats a burst of these puts at the leader during the block. Records the longest burst, and
+    the number of bursts in which a put has failed.
     """
     client, is_over = site.connect(1, site.cluster.leader()), Event()
 
-    def longest_seconds() -> float:
-        longest = 0.0
+    def write_bursts() -> None:
+        longest_seconds, failures = 0.0, 0
         while not is_over.wait(PROBE_INTERVAL_SECONDS):
             began = time.monotonic()
-            client.call_all("KV/Put", puts, depth=len(puts))
-            longest = max(longest, time.monotonic() - began)
-        return longest
+            try:
+                client.call_all("KV/Put", puts, depth=len(puts))
+            except AssertionError:
+                failures += 1
+            longest_seconds = max(longest_seconds, time.monotonic() - began)
+        site.figures |= {LONGEST_PUT: longest_seconds * 1000, FAILURES: failures}
 
     with ThreadPoolExecutor() as pool:
-        longest = pool.submit(longest_seconds)
+        writer = pool.submit(write_bursts)
         try:
             yield
         finally:
             is_over.set()
-    site.figures[LONGEST_PUT] = longest.result() * 1000
+    writer.result()
 
 
 def least_disk_use(site: Site) -> tuple[int, float]:
