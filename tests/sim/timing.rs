@@ -177,7 +177,7 @@ impl World {
                 let at = self.wires.carry(now + after, proposer, [acceptor, proposer], bytes);
                 let is_lost = self.loses_replies == Some(proposer) && acceptor != proposer;
                 let at = if is_lost { at + Duration::from_secs(1) } else { at };
-                let reply = Some(served.reply).filter(|_| !is_lost);
+                let reply = (!is_lost).then_some(served.reply);
                 let event = Event::Replied { token, from: from.clone(), reply };
                 self.schedule(at, proposer, Happening::At(event));
             }

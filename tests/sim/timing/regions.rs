@@ -337,7 +337,7 @@ fn a_rival_that_never_uses_its_ticket_is_ignored_for_a_while() {
     let mut long_waits = Vec::new();
     while let Some(answer) = world.next_answer().filter(|it| it.at < END) {
         answer.result.expect("it is done");
-        long_waits.extend(Some(answer.took.as_secs()).filter(|_| answer.took > TWO_PHASES));
+        long_waits.extend((answer.took > TWO_PHASES).then_some(answer.took.as_secs()));
         world.ask(answer.at, 0, "hot", Command::Add(1));
     }
     assert_eq!(long_waits, [2, 2], "it gets a second chance after ten seconds");
