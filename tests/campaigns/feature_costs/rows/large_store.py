@@ -4,6 +4,7 @@ import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
+from functools import partial
 from threading import Event
 
 from feature_costs import messages as pb
@@ -29,9 +30,17 @@ def without_quota(site: Site, _size: int) -> None:
 
 
 def write(site: Site, keys: list[bytes], value_bytes: int) -> None:
-    """Each key is an entry of the Raft log."""
-    for some in pb.chunks(keys, 1000):
-        site.client.call_all("KV/Put", [pb.Put(key=it, value=pb.value(value_bytes)) for it in some])
+    """Each key is an entry of the Raft log. Puts may time out on a busy disk, so they are repeated."""
+
+    def has_written(puts: list[Message]) -> bool:
+        with suppress(AssertionError):
+            site.client.call_all("KV/Put", puts)
+            return True
+        return False
+
+    for some in pb.chunks(keys, 250):
+        puts = [pb.Put(key=it, value=pb.value(value_bytes)) for it in some]
+        wait_for("the puts to succeed", partial(has_written, puts))
 
 
 def disk_bytes(site: Site) -> int:
