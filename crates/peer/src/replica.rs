@@ -55,20 +55,24 @@ impl Destination for ReplicaDestination {
     type Call = Message;
     type Reply = Reply;
 
+    /// A large write must cross these links to commit, so it gets more time if they are slow.
     const EXTENDS_DEADLINES: bool = true;
 
     fn url(&self) -> Option<&str> {
         Some(self.client.url())
     }
 
+    /// Only clients' forwarded commands are worth a brief wait for a fuller batch.
     fn gathers(&self) -> bool {
         self.lane == Lane::Forward
     }
 
+    /// Forwarded writes wait for the leader's fsync, which later batches could share.
     fn awaits_syncs(&self) -> bool {
         self.lane == Lane::Forward
     }
 
+    /// Avoids new connections during an overload, which their TLS handshakes would worsen.
     fn spares_handshakes(&self) -> bool {
         self.client.spares_handshakes()
     }
@@ -111,6 +115,8 @@ impl Destination for ReplicaDestination {
         }
     }
 
+    /// Discards a call that fault injection has dropped. The caller must wait for its timeout, as
+    /// it would if the network had lost the message.
     fn forget(&self, mut call_id: CallId) {
         // Keep the sender alive, because dropping it would notify the caller immediately.
         actix::spawn(async move { call_id.answer.closed().await });
@@ -178,6 +184,8 @@ impl ReplicaLinks {
     }
 }
 
+/// Whether a lane's overdue batches may be sent again. A forwarded command must not run twice, so
+/// `InSession` attaches a ticket by which the receiver detects duplicates.
 fn resend(lane: Lane) -> Resend {
     match lane {
         Lane::Forward => Resend::InSession,
@@ -241,6 +249,7 @@ impl Handler<CallReplica> for ReplicaLinks {
         }
         let link = self.links.get_mut(&key).expect("it was made");
         link.last_used = Instant::now();
+        // `false` is `may_wait`: every Raft call is urgent.
         calls.into_iter().for_each(|(call_id, message)| link.link.send(call_id, message, false));
     }
 }
@@ -274,6 +283,7 @@ impl OtherReplicas {
         // A long election timeout implies distant members.
         let raft = context.config.deployment.actors.raft.as_ref();
         let election = Duration::from_millis(raft.map_or(0, |it| it.settings.election_ms.max));
+        // `raised` applies the node's configured minimum timeout for peer calls.
         let control_timeout = raised(context, ReplicaLinks::CONTROL_TIMEOUT.max(election / 3));
         let (context, links) = (context.clone(), HashMap::default());
         let links = ReplicaLinks { context, replica, chaos, links }.start();

@@ -148,11 +148,18 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
     // The member learns its ID and its cluster under these preliminary settings.
     let context = Arc::new(config.clone().into());
 
+    // `--force-new-cluster` makes this member the only member of a new cluster. It acts only once,
+    // so that a flag left in the configuration cannot split the cluster at a later restart.
+    // - `plan.forces_new_cluster`: the flag was given.
+    // - `forces_new_cluster`: this start obeys it.
+    // - `uses_flag`: this start uses it up, so later starts ignore it until one omits it.
     let mut forces_new_cluster = plan.forces_new_cluster;
     let mut uses_flag = forces_new_cluster;
     if uses_flag && let Some(why) = data_directory::forced_recovery::why_ignored(&context, member)?
     {
         (forces_new_cluster, uses_flag) = (false, why.uses_flag(layout.database().is_file()));
+        // The flag stays usable only if it was ignored because the other members are running and
+        // form a quorum. "Them" in the warning means those members.
         let risk = if uses_flag {
             ""
         } else {
@@ -169,11 +176,13 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
     let began_empty =
         bootstrap_record.filter(|bootstrap_record| bootstrap_record.origin.data.is_none());
     config.member.empty_cluster = began_empty.map(|bootstrap_record| bootstrap_record.cluster);
+    // Error messages quote these instructions for replacing this member.
     config.member.replacement = Some(bootstrap::replacement(id));
     // Use the URL from the flags, because the directory may come from another member.
     identity.members.insert(id, member.peer_url.clone());
     config.deployment = member.deployment(identity);
     if forces_new_cluster && has_data {
+        // `bump` is how many revisions to skip, since clients may have seen some that were lost.
         data_directory::forced_recovery::recover(
             &mut config.deployment,
             &member.peer_url,

@@ -1,5 +1,20 @@
 //! Parses the replies of the Lua scripts that run an acceptor inside Redis. Each is a list: a word
 //! that names the kind of `Reply`, and then its fields in a fixed order.
+//!
+//! The replies use these terms:
+//!
+//! - The *fence* is the lowest *epoch* (configuration number) and *age* (garbage collection number)
+//!   that the acceptor serves. It keeps out proposers that have missed either change.
+//! - The *floor* bounds the ballot counters and indices of all garbage-collected registers. An
+//!   absent register starts from it, so that these numbers never decrease.
+//! - A *store version* is the epoch in which a store was admitted, and its *generation*: a count
+//!   and a random *tag*. The other acceptors record it, to detect a stale copy of the store.
+//! - A *claim* is the version that a store reports for them to record. It also lists the tags
+//!   *tried* in earlier attempts to begin that generation, as they may have recorded one of those.
+//! - A *hint* tells readers of the change feed that a key has accepted a value, which may never be
+//!   chosen.
+//! - A value's *lineage* lists its latest changes. Listings use only its *annotation*: the kind of
+//!   the last change, and the TTL.
 
 use std::collections::BTreeMap;
 
@@ -65,8 +80,11 @@ pub fn parse(answer: RedisValue) -> Result<ScriptReply, String> {
             ));
         }
         "unconfirmed" => Reply::Unconfirmed(fields.claim()?),
+        // The acceptor returns the newest version that it has recorded for another acceptor.
         "noted" => Reply::Noted(fields.store_version()?),
+        // The store is known not to be a stale copy, and now serves.
         "confirmed" => Reply::Confirmed(fields.store_version()?),
+        // The store has begun a new generation, so that earlier copies can be detected as stale.
         "marked" => Reply::Marked(fields.store_version()?),
         "behind" => Reply::Behind,
         "too_high" => Reply::TooHigh,
@@ -139,6 +157,7 @@ impl Fields {
         let (mut fields, mut known) = (Fields(fields.into_iter()), BTreeMap::new());
         while fields.0.len() > 0 {
             let (id, text) = (AcceptorId::from(fields.text()?.as_str()), fields.text()?);
+            // A version is three zero-padded 20-digit numbers in a row: epoch, count and tag.
             let part = |at: usize| {
                 let digits = text.get(20 * at..20 * at + 20).and_then(|it| it.parse().ok());
                 digits.ok_or_else(|| format!("the store version {text:?} is damaged"))

@@ -3,6 +3,10 @@
 //! The hold's ID is derived from the backup's digest. So a repeated restore of the same backup
 //! recognizes the hold and resumes, and a restore of any other backup is rejected. `Status` is the
 //! cluster's report on its hold and on the kinds of restore that it supports.
+//!
+//! A *run* is one execution of a restore, merge or import. The cluster's *mark* identifies the
+//! current run, and batches with another mark are rejected. So a resumed restore has the same hold
+//! IDs as the interrupted one, but a new mark, which keeps out the delayed batches of the old run.
 
 use std::num::NonZeroU32;
 
@@ -43,6 +47,8 @@ impl Ids {
     /// Derives the IDs from a backup's digest. They also encode `history`, because a resumed
     /// restore cannot read the cluster's history to decide again.
     pub fn of(digest: u64, history: History) -> Ids {
+        // Both transformations are arbitrary. They only have to give the two modes different IDs,
+        // and to stay fixed, so that an interrupted restore recognizes its hold.
         let digest = match history {
             History::Stays => !digest,
             History::Goes => digest ^ 0x5555_5555,
@@ -61,9 +67,10 @@ pub struct Status {
     pub awaited: bool,
     /// The cluster's authentication mode; `None` if it cannot restore users.
     pub authentication: Option<Authentication>,
-    /// The ID of the latest restore run (see `run.rs`).
+    /// The mark of the latest run, from which a new run starts.
     mark: RestoreMark,
-    /// The cluster's v3 revisions, or `None` if there is no v3 keyspace.
+    /// The cluster's current and compacted v3 revisions, or `None` if there is no v3 keyspace. The
+    /// field is named after merges into existing data, which need these revisions.
     pub merges: Option<Merges>,
     /// Whether the node's search for any key has found none so far. It resumes after `next`.
     pub empty: bool,
@@ -142,6 +149,9 @@ pub async fn status(
 
 /// Makes the cluster reject clients, then checks that it is still empty. An interrupted run leaves
 /// the ID [`Ids::checking`] in place, so the next run repeats the check.
+///
+/// `deleted` saves the cluster's deleted v3 keys to a file. The restore discards the history that
+/// has their only copy, and they may have been deleted by mistake.
 pub async fn begin(
     target: &ClusterHandle,
     mut run: Run,

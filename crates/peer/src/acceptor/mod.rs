@@ -127,6 +127,7 @@ impl Destination for AcceptorDestination {
         }
     }
 
+    /// Waits briefly for more calls to fill a batch, because concurrent clients cause the calls.
     fn gathers(&self) -> bool {
         true
     }
@@ -135,6 +136,9 @@ impl Destination for AcceptorDestination {
         call.request.size_bytes()
     }
 
+    /// Returns the base timeout for peer calls, or `None` if the call was queued for too long.
+    /// CASPaxos has no elections: `election` is named after the Raft election timeout, which can
+    /// raise this shared timeout on a Raft node.
     fn timeout(&self, _: &CallId, waited: Duration) -> Option<Duration> {
         (waited <= timeouts::acceptor_queue()).then(|| timeouts::election(&self.context))
     }
@@ -163,6 +167,8 @@ impl Destination for AcceptorDestination {
             calls: BatchCalls::Acceptor { to: self.acceptor.clone(), calls },
         };
         let result = client.exchange(&batch).await;
+        // Responses carry the acceptor's wall-clock time, from which the proposer derives a time
+        // that a majority has reached. An unreachable acceptor's last reading must not count.
         if matches!(result, Err(RpcError::NotSent(_))) {
             self.context.clocks.forget_acceptor(&self.acceptor);
         }

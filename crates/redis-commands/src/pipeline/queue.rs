@@ -1,7 +1,11 @@
-//! Keeps a connection's groups in order, and lets only renewals pass.
+//! Keeps a Redis connection's commands in order, and lets only renewals pass.
 //!
-//! With the order `connection`, groups run one at a time. A lock would expire if its renewal waited
-//! behind a long burst, so the connection reads ahead, and the groups wait here.
+//! A *group* is a run of consecutive commands on one key, which commits as one request. A *renewal*
+//! is a command that only lengthens a key's TTL. `Tag` is the caller's own data for each command,
+//! which it gets back with the reply.
+//!
+//! When the setting `redis_order` is `connection`, groups run one at a time. A lock would expire if
+//! its renewal waited behind a long burst, so the connection reads ahead, and the groups wait here.
 //!
 //! Only evaluation shows whether a command is a renewal. So a group that may be one is *tried*
 //! early, once no earlier group has its key, on the condition that it only lengthens the key's TTL
@@ -21,8 +25,9 @@ use crate::{Request, WITHDRAWN};
 
 /// The memory of a queued group besides its words. It also covers the reply of a renewal.
 const GROUP_BYTES: usize = 2 << 10;
-/// The most attempts that one connection has in flight, and the most writes that it announces at a
-/// time. Each may transfer a large value.
+/// The most attempts that one connection has in flight. It also limits how many upcoming writes the
+/// connection *announces*: it passes their keys to the node, which does early the work that has no
+/// visible effect. Each attempt or announcement may transfer a large value.
 pub(super) const MAX_AHEAD: usize = 16;
 
 /// A renewal that has passed earlier groups, and must not run again.
@@ -156,7 +161,8 @@ impl<Tag> Queue<Tag> {
         while self.due.front().is_some_and(|number| *number <= self.first) {
             self.due.pop_front();
         }
-        // Attempts must leave the node room for the commands whose turn it is.
+        // Attempts must leave the node room for the commands whose turn it is. `weight` is the load
+        // in flight on all connections, in units of one small command. An attempt adds 1.
         let is_node_busy = || self.node.weight.load(Relaxed) >= self.node.max_weight / 2;
         if self.attempts == MAX_AHEAD || self.attempts > 0 && is_node_busy() {
             return None;

@@ -1,4 +1,17 @@
 //! Rejects chart changes that a running cluster cannot make safely.
+//!
+//! A StatefulSet with N replicas runs the pods 0 to N-1, and a member must leave the cluster before
+//! its pod is deleted. The checks compare four replica counts:
+//!
+//! - `wanted.replicas` is the count in the new Helm values.
+//! - `facts.replicas` is the count in the running StatefulSet.
+//! - `facts.needed_replicas()` is the lowest count that keeps a pod for every current member.
+//! - `change.rendered_replicas` is the count in the manifest that is about to be applied.
+//!
+//! If the deployment tool can read the StatefulSet while it renders the chart, as `helm upgrade`
+//! can, the manifest keeps the running count, and a Helm hook scales down last. With `helm
+//! template` or Argo CD it has the wanted count, so applying it deletes the surplus pods
+//! immediately.
 
 use std::collections::BTreeSet;
 
@@ -15,8 +28,7 @@ pub struct Change {
     pub had_users: bool,
     /// Whether a ready pod rejects requests without a login; `None` until a pod has responded.
     pub requires_login: Option<bool>,
-    /// The replica count in the new manifest. It can exceed the wanted count if the tool that
-    /// rendered the manifest could read the running StatefulSet.
+    /// The replica count in the new manifest. It can exceed the wanted count; see above.
     pub rendered_replicas: Ordinal,
     /// Whether the manifest was rendered without reading the StatefulSet, and other values change.
     pub changes_more: bool,
@@ -67,6 +79,7 @@ pub fn check_change(wanted: &DesiredState, change: &Change, facts: &Facts) -> Ve
         Verdict::Accept
     } else if change.changes_more {
         Reject(
+            // "This tool" is the deployment tool that rendered the manifest, such as Argo CD.
             "this tool needs the members to be removed before the other changes, which could still \
              fail; change the other values first, and then lower replicas on its own"
                 .into(),

@@ -31,18 +31,23 @@ pub struct OfflineState {
 }
 
 impl OfflineState {
-    /// Reads the state and the log, except for the v3 keyspace. `drawn` is as in [`Store::open`].
-    /// Fails while a restore is unfinished.
+    /// Reads the state and the log, except for the v3 keyspace. Fails while a restore is
+    /// unfinished. `drawn` is a fresh random number. It becomes the ID of a new store, and tags the
+    /// store's next generation (a counter that exposes stale copies) if opening begins one.
     pub fn open(disk: Disk, drawn: Nonce) -> Result<OfflineState, String> {
+        // `false` skips the v3 keyspace, which is slow to load.
         let store = Store::open_parts(disk, drawn, Clock::default(), false);
         OfflineState::of(store.map_err(|error| error.to_string())?)
     }
 
     pub(super) fn of(store: Store) -> Result<OfflineState, String> {
+        // `admits(None)` asks whether a client may write, which an unfinished restore forbids.
         if store.cluster().is_some() && !store.state.restore_mark().admits(None) {
             return Err("a restore with gryadkactl is unfinished".into());
         }
         let mut has_other_keys = false;
+        // `export_with_v3` passes only raw and v2 keys to this callback, and returns the v3
+        // keyspace separately. One chunk is enough, so the callback returns `false` to stop.
         let look = &mut |nodes: Vec<_>| {
             has_other_keys |= !nodes.is_empty();
             false
@@ -50,6 +55,7 @@ impl OfflineState {
         store.state.export_with_v3(look).map_err(|error| error.to_string())?;
         let summary = store.state.summary();
         let (mut members, mut last) = (Members::clone(&summary.members), summary.applied.last);
+        // `Receipts` (the IDs of forwarded writes) and `Repair` (a repair step) write no keys.
         let is_other = |command: &LogCommand| {
             !matches!(command, LogCommand::Receipts(_) | LogCommand::Repair(_))
                 && v3_proposal(command).is_none()
@@ -61,6 +67,7 @@ impl OfflineState {
                 Payload::Normal(Request::Publish(it)) => drop(members.publish(&it)),
                 Payload::Normal(Request::Submit(_)) => has_other_keys = true,
                 Payload::Normal(Request::Execute(it)) => has_other_keys |= it.iter().any(is_other),
+                // `Raise` changes only cluster metadata, such as the feature level.
                 Payload::Normal(Request::Raise(_)) | Payload::Blank => {}
             }
         });
@@ -73,6 +80,7 @@ impl OfflineState {
         let (disk, state_number) = (&self.store.disk, self.store.state.summary().state_number);
         let mut machine = mvcc::Machine::default();
         machine.load(&Current(disk, state_number)).map_err(broken)?;
+        // `false` omits previous values from the watch events, which are not used here.
         let mut batch = mvcc::Batch::new(&mut machine, Current(disk, state_number), false);
         let mut failure = None;
         self.store.for_each_unapplied(|entry| {

@@ -1,4 +1,9 @@
 //! Stores why a replica's data may be incomplete (its "doubt"), until the replica has caught up.
+//!
+//! A replica in doubt is *fenced*: it does not vote, because it may have forgotten earlier votes
+//! and entries. A store is *torn* if it may lack its last writes, as after a power cut. An
+//! *admission* is the Raft log entry with which a leader lets a new store replace a lost one. A
+//! store's *generation* is a counter that the other members record, to detect a stale copy.
 
 use identity::generation::Generation;
 use identity::{ClusterId, is_planted};
@@ -12,8 +17,8 @@ use crate::settings::Settings;
 use crate::types::generations::StoredGeneration;
 use crate::types::reports::{Position, SelfRepair};
 
-/// Determines whether a starting replica trusts its store, whose log ends at `first_last`. A new
-/// reason for distrust, such as a partly written ("torn") end of the store, is made durable.
+/// Determines whether a starting replica trusts its store, and makes a new doubt durable.
+/// `first_last` is the position of the last Raft log entry at this start.
 pub fn first_condition(
     disk: &Disk,
     settings: &Settings,
@@ -24,18 +29,23 @@ pub fn first_condition(
     let heeds_tails = settings.self_repair == SelfRepair::On && !is_planted!(TrustsTornTail);
     let stored: Option<StoredDistrustReason> = read_fact(&disk.view(), fact::DOUBT)?;
     let is_torn = disk.log().was_torn() && disk.feature_level()? >= REPAIR_LEVEL;
+    // A new store whose log has reached its admission may hold the last copy of a later entry. So
+    // `at_start` counts it as torn, and no longer as empty.
     let has_admission = admission.is_some() && first_last >= admission;
     let next = StoredDistrustReason::at_start(
         stored,
         (cluster.is_some() && is_torn, has_admission),
         heeds_tails,
     );
+    // Only a doubt that appears or ends needs a write. The one other change, from `Emptied` to
+    // `Torn`, is derived again from the stored admission at each start.
     if next.is_some() != stored.is_some() {
         write_doubt(disk, next, None, None)?;
     }
     let doubt =
         next.map(StoredDistrustReason::doubt).or(settings.doubt.filter(|_| cluster.is_none()));
     if heeds_tails {
+        // Any doubt is durable by now, so reset the on-disk flag that records a torn write.
         disk.log().guard_tail();
     }
     let condition = match read_fact::<(ClusterId, ClusterId)>(&disk.view(), fact::SUPERSEDED)? {
@@ -73,6 +83,7 @@ pub fn write_doubt(
         None => writes.remove(Space::Meta, fact::DOUBT),
     }
     if let Some(own) = own {
+        // The generation has no votes or entries yet (`took_part`), so a restart will keep it.
         put_fact(&mut writes, fact::STORE_GENERATION, &StoredGeneration { own, took_part: false });
     }
     if let Some(admission) = admission {
