@@ -144,7 +144,7 @@ fn requirement(route: Option<&Route>, method: &Method, path: &str) -> Option<Req
     match route {
         _ if is_balancer_check(method, path) => None,
         Some(route) if route.role(method).is_none() => None,
-        Some(route) if is_read && (route.path == "/metrics" || path == STATUS_PATH) => None,
+        Some(route) if is_read && ["/metrics", STATUS_PATH].contains(&route.path) => None,
         Some(route) if is_read && route.path == viewer::PATH => Some(Requirement::User),
         _ if is_read && DISCOVERY.contains(&path) => Some(Requirement::User),
         _ => Some(Requirement::Root),

@@ -5,6 +5,7 @@
 
 pub(crate) mod etcd;
 
+use ::health::status::STATUS_PATH;
 use ::peer::{BATCH_CONTENT_TYPE, BATCH_PATH, TYPED_ERRORS_HEADER, WIRE_HEADER, WIRE_VERSION};
 use actix_web::dev::RequestHead;
 use actix_web::guard::{Options, Post, fn_guard};
@@ -59,6 +60,8 @@ const V2_BACKUP: Route = route("/v2/admin/backup", Admin, Admin, Earlier);
 const V2_RESTORE: Route = route("/v2/admin/restore/*", Admin, Admin, Earlier);
 // The client list shows every user's keys, so it is for admins.
 const V2_CLIENTS: Route = route("/v2/admin/clients/*", Admin, Admin, Earlier);
+// Only a listener that has the metrics lists this route, which needs the same login as they do.
+const STATUS: Route = route(STATUS_PATH, Read, Admin, Earlier);
 const V2_ADMIN: Route = route("/v2/admin/*", Read, Admin, Earlier);
 const V2_MEMBERS: Route = route("/v2/members/*", Read, Admin, Earlier);
 const V2_OTHERS: Route = keys("/v2/*", Write, Earlier);
@@ -87,6 +90,7 @@ pub const CLIENT_ROUTES: &[Route] = &[
     V2_BACKUP,
     V2_RESTORE,
     V2_CLIENTS,
+    STATUS,
     V2_ADMIN,
     V2_MEMBERS,
     V2_OTHERS,
@@ -113,6 +117,7 @@ pub const ADMIN_ROUTES: &[Route] = &[
     V2_BACKUP,
     V2_RESTORE,
     V2_CLIENTS,
+    STATUS,
     V2_ADMIN,
     V2_MEMBERS,
     V2_OTHERS,

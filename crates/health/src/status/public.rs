@@ -1,7 +1,8 @@
 //! The part of a node's status that a client listener serves.
 //!
 //! Whoever may read `/metrics` may read it, so it has only what those show. In particular, it has
-//! no configuration, no users, and no messages that may name a path, a key or an address.
+//! no configuration, no users, and no messages that may name a path, a key or an address. The one
+//! addition is why deleted keys are not collected, which a rejected write says too.
 
 use super::{
     LogStatus, Member, MemoryUse, NodeStatus, Redundancy, Repair, ReplicaStatus, Scrub, V3Status,
@@ -72,7 +73,6 @@ impl MemoryUse {
         let public = MemoryUse {
             growing: self.growing,
             top_client: self.top_client,
-            // It names only the acceptors that do not serve, as a rejected write does.
             uncollected: self.uncollected,
             ..MemoryUse::default()
         };

@@ -116,6 +116,7 @@ fn users_see_only_their_own_keys() {
             let found = ["", "ann:first", "root:secret"].map(send);
             assert_eq!(found, statuses, "{target}\n{}", node.process.log());
         }
+        assert_eq!(node.send("", "GET", "18200/v2/admin/status", "").0, 401);
         page.go(&format!("http://ann:first@{}:18200/", node.host));
         shows(&page, "#viewer", "to ann");
         wait_until(expected, || text(&page, "#list tbody") == expected);
