@@ -139,5 +139,5 @@ pub const GOALS: &[Goal] = &[
     ("http-put http-put-all-members http-get", PerSecond, Earlier, BOTH, AtLeast(0.95), ""),
     ("v2 http-put http-put-all-members http-get", CpuUs, Earlier, BOTH, AtMost(1.05), ""),
     ("keys-100000 keys-1000000 value-bytes-1024 value-bytes-65536", PerSecond, Earlier, BOTH, AtLeast(0.95), ""),
-    ("grpc v2 redis pipeline http-put-hot", Failed, Nothing, OURS, AtMost(0.0), ""),
+    ("grpc v2 redis pipeline http-put http-put-all-members http-put-hot http-get", Failed, Nothing, OURS, AtMost(0.0), ""),
 ];

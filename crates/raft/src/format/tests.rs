@@ -5,7 +5,7 @@ use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 
 use identity::generation::Generation;
-use identity::{ClusterId, FeatureLevel, Nonce, Raise, RestoreMark};
+use identity::{ClusterId, Nonce, Raise, RestoreMark};
 use kv::v2::Indexed;
 use kv::{Command, Key, LogPosition, RequestError};
 use serde::de::DeserializeOwned;

@@ -58,13 +58,13 @@ def term(site: Site) -> int:
 @contextmanager
 def writing(site: Site, puts: list[Message]) -> Iterator[None]:
     """Repeats a burst of these puts at the leader during the block. Records the longest burst, and
-    the number of bursts in which a put has failed.
+    the number of bursts in which a put has failed. A single put is a probe, and pauses.
     """
     client, is_over = site.connect(1, site.cluster.leader()), Event()
 
     def write_bursts() -> None:
         longest_seconds, failures = 0.0, 0
-        while not is_over.wait(PROBE_INTERVAL_SECONDS):
+        while not is_over.wait(PROBE_INTERVAL_SECONDS if len(puts) == 1 else 0):
             began = time.monotonic()
             try:
                 client.call_all("KV/Put", puts, depth=len(puts))
