@@ -191,7 +191,9 @@ impl Collector {
         let obstacle = self.obstacle(&statuses);
         let serving = Vec::from_iter(statuses.into_iter().filter_map(|(id, it)| Some((id, it?))));
         let is_urgent = serving.iter().any(|(_, status)| status.is_crowded());
-        self.acceptors.context().accountant.set_uncollected(obstacle.clone().filter(|_| is_urgent));
+        let retention = || format!("they are kept for {:?} (collection.retain_ms)", self.retain());
+        let cause = is_urgent.then(|| obstacle.clone().unwrap_or_else(retention));
+        self.acceptors.context().accountant.set_uncollected(cause);
         obstacle.map_or(Ok(()), Err)?;
         progress.dead.replace(serving.iter().map(|(id, it)| (id.clone(), it.dead)).collect());
         Ok(serving)
@@ -208,14 +210,17 @@ impl Collector {
             let is_settled = self.acceptors.configuration().is_settled();
             return (!is_settled).then(|| "a change of acceptors is under way".into());
         }
-        let limit = match self.acceptors.context().config.deployment.self_repair {
-            true => "self-repair can do without only one acceptor",
-            false => "self-repair is off",
-        };
-        Some(format!(
-            "{}, and {limit}; start the missing nodes, or run `gryadkactl acceptors shrink`",
-            missing.join(", ")
-        ))
+        let remedy = "start the missing nodes, or run `gryadkactl acceptors shrink`";
+        let missing_ones = missing.join(", ");
+        Some(match (self.acceptors.context().config.deployment.self_repair, missing.len()) {
+            (false, _) => format!("{missing_ones}, and self-repair is off; {remedy}"),
+            (true, 1) => format!(
+                "{missing_ones}; if self-repair does not go on without it once space runs short, {remedy}"
+            ),
+            (true, _) => {
+                format!("{missing_ones}, and self-repair can do without only one; {remedy}")
+            }
+        })
     }
 
     async fn keep_sweeping(&self, progress: &Progress) {

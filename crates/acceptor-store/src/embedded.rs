@@ -338,6 +338,12 @@ impl Registers for DiskRegisters {
             && self.disk.has_space_for_deletes(self.writes.size_bytes() as u64)
     }
 
+    fn has_reserve(&self) -> bool {
+        self.has_space_for_deletes()
+            && self.has_space_for_refreshes()
+            && !self.disk.shared_account().account().is_exhausted()
+    }
+
     fn has_space_for_refreshes(&self) -> bool {
         // Leave room for the refreshed value, and the same amount again for deletes.
         let bytes = self.writes.size_bytes() + 2 * kv::MAX_VALUE_BYTES;

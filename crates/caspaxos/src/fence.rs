@@ -90,6 +90,16 @@ impl CollectedKeys {
 const WATERMARK: u64 = u64::MAX;
 
 impl Fence {
+    /// Whether an acceptor has been retired, and the rescan that must follow has not finished. A
+    /// full acceptor then takes the rescan's writes from its reserve, because only the collection
+    /// after the rescan frees any space. Proposers keep rejecting their clients' new data.
+    pub fn awaits_rescan_after_retirement(&self) -> bool {
+        self.configuration.as_ref().is_some_and(|now| {
+            !now.held.is_empty()
+                && now.repairing().is_some_and(|it| it.is_retired && !now.has(&it.id))
+        })
+    }
+
     /// Adopts every part of `other` that is newer.
     pub(crate) fn raise(&mut self, other: &Fence) {
         let epoch_of = |fence: &Fence| fence.configuration.as_ref().map(|known| known.epoch);

@@ -16,6 +16,7 @@ use crate::http::ClientState;
 use crate::operations::AcceptorAdmin;
 
 const UNCONFIRMED: &str = "its data is not confirmed to be current";
+const AWAITS_REFILL: &str = "it counts again once it is back and has been refilled";
 const UNREACHABLE: &str = "unreachable";
 
 /// Measures how many more members may fail, within the [`SILENT`] timeout plus three round trips.
@@ -46,7 +47,8 @@ async fn of_acceptors(admin: &AcceptorAdmin, cluster: Option<ClusterId>) -> Opti
     if let Some(target) = configuration.repairing() {
         let member = members.entry(target.id.to_string()).or_default();
         if member.problem.is_none() {
-            *member = failed("it is being repaired");
+            *member =
+                failed(if target.is_retired { AWAITS_REFILL } else { "it is being repaired" });
         }
     }
     let quorums = [&configuration.prepare, &configuration.accept]

@@ -245,10 +245,14 @@ fn awaited_copy(cluster: ClusterId, now: &Configuration, statuses: &Statuses) ->
 fn describe(now: &Configuration, next: &Next, fetched: Option<u64>, keys: u64) -> Option<Repair> {
     let waits_for = if let Next::Wait(why) | Next::Halt(why) = next { Some(why) } else { None };
     let target = now.repairing();
+    let away = target.as_ref().filter(|it| it.is_retired && fetched.is_none());
+    let waits_for = waits_for.cloned().or_else(|| {
+        Some(format!("acceptor {} is away, and the others are going on without it", away?.id))
+    });
     (target.is_some() || waits_for.is_some()).then(|| Repair {
         is_in_progress: true,
         acceptor: Some(target.as_ref().map(|it| it.id.to_string())),
-        waits_for: waits_for.cloned(),
+        waits_for,
         fetched_keys: fetched.unwrap_or(0),
         total_keys: if target.is_some() { keys } else { 0 },
         ..Repair::default()

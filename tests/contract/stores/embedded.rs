@@ -4,9 +4,12 @@ use std::assert_matches;
 use std::fs::File;
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
 use acceptor_store::{AcceptorIdentity, AcceptorStore, EmbeddedStore, StoreError};
-use caspaxos::{AcceptorId, Reply};
+use caspaxos::repair::{Next, Repairer, Statuses, retirement};
+use caspaxos::{AcceptorId, Call, Configuration, Epoch, Fence, MembershipRequest, Reply, Request};
+use health::capacity::Stage;
 use storage::{
     Disk, Durability, OpenError, ReplicaIdentity, SimulatedDirectory, Space, StoppedStore, Writes,
     claim,
@@ -193,6 +196,44 @@ fn write_until_it_fails(directory: &Path) {
         }
     }
     panic!("no write failed");
+}
+
+#[test]
+fn full_memory_takes_new_keys_only_for_the_rescan_after_a_retirement() {
+    let disk = Disk::simulated(&SimulatedDirectory::default(), 64 << 10);
+    let store = EmbeddedStore::new(disk.clone(), Path::new("simulated"), identity(), 1);
+    let mut store = admitted(store.unwrap());
+    let three = [identity().acceptor, "b".into(), "c".into()];
+    let whole = Configuration::uniform(Epoch(1), &three, 2, 2);
+    let Reply::Status(mut status) = store.serve(&[in_epoch(0, Request::Status)]).unwrap().remove(0)
+    else {
+        panic!("it has no status")
+    };
+    status.note_space(retirement::Space { limit_bytes: 0, tombstone_bytes: 1, free_bytes: 0 });
+    let ours = status.cluster.unwrap();
+    let statuses = Statuses::from_iter(three[..2].iter().map(|id| (id.clone(), status.clone())));
+    let mut repairer = Repairer::new(Duration::ZERO);
+    let mut after =
+        |now: &Configuration| match repairer.next(Duration::ZERO, ours, now, statuses.clone()) {
+            Next::Step(step) => now.after(step).unwrap(),
+            other => panic!("{other:?} follows {now:?}"),
+        };
+    let retired = after(&whole);
+    let rescanned = after(&retired);
+    for (now, stage, expected) in [
+        (&whole, Stage::Full, Reply::Full),
+        (&retired, Stage::Exhausted, Reply::Full),
+        (&retired, Stage::Full, Reply::Accepted),
+        (&rescanned, Stage::Full, Reply::Full),
+    ] {
+        let (epoch, configuration) = (now.epoch, Some(now.clone()));
+        let fence = Fence { epoch, configuration, ..Fence::default() };
+        let raise = Request::Membership(MembershipRequest::RaiseFence { fence });
+        store.serve(&[in_epoch(epoch.0, raise)]).unwrap();
+        disk.shared_account().update(|account| account.stage = stage);
+        let write = Call { epoch, ..put(&format!("k{}", epoch.0), 1, "a") };
+        assert_eq!(store.serve(&[write]).unwrap(), [expected], "{stage:?} {now:?}");
+    }
 }
 
 #[test]

@@ -123,13 +123,35 @@ fn acceptors_in_redis_do_the_same() {
 }
 
 #[test]
+fn a_full_redis_acceptor_takes_the_keys_that_it_lacks() {
+    const BALLAST_BYTES: usize = 40 << 20;
+    let address = own_address();
+    let mut servers = [6381, 6382, 6383].map(|port| RedisServer::at(&address, port, &[]));
+    let mut file = file(&address);
+    move_to_redis(&mut file, &address, 6381);
+    let cluster = start(&file, address, true);
+    servers[1].kill();
+    wait_until("a2 misses a key", || put(&format!("{}/new", cluster.url(0)), b"v").status == 204);
+    servers[1].restart();
+    servers[2].kill();
+    let url = format!("{}/v2/keys/deleted", cluster.url(0));
+    wait_until("it is deleted", || form_request("DELETE", &url, "").status == 404);
+
+    // The server's own overhead takes it a little beyond the limit.
+    servers[1].command(&format!("SETRANGE ballast {} x", BALLAST_BYTES - 64));
+    servers[1].command(&format!("CONFIG SET maxmemory {BALLAST_BYTES}"));
+    wait_until("a3 is retired", || configuration(&cluster)["repairing"] == "a3");
+    wait_until("the rescan ends", || configuration(&cluster)["settled"] == true);
+}
+
+#[test]
 fn an_operator_can_give_up_the_retired_acceptor() {
     let address = own_address();
     let mut cluster = start(&file(&address), address, true);
     cluster.kill(2);
     retire(&cluster);
     let shown = gryadkactl(&cluster, "acceptors shrink a3");
-    assert!(shown.contains("the repair of a3 ends") && shown.contains("done: a1,a2 "), "{shown}");
+    assert!(shown.contains("a3 is removed") && shown.contains("done: a1,a2 "), "{shown}");
     assert_eq!(configuration(&cluster)["repairing"], Value::Null);
 }
 

@@ -24,7 +24,7 @@ use std::io::Read;
 use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
-use caspaxos::{AcceptorId, Call, Reply};
+use caspaxos::{AcceptorId, Call, Reply, Request};
 use config::RedisAddress;
 use net::dns::Responder;
 use redis::{Connection, RedisResult, ServerErrorKind, Value};
@@ -58,6 +58,8 @@ pub struct RedisStore {
     timeout: Duration,
     /// Redis's error for the latest write that failed because its memory or disk was full.
     why_full: String,
+    /// Whether prepares and accepts may exceed the server's `maxmemory`, as of the latest status.
+    uses_reserve: bool,
     clock: ServerClock,
 }
 
@@ -92,6 +94,7 @@ impl RedisStore {
             unconfirmed: None,
             timeout: RESPONSE_TIMEOUT,
             why_full: String::new(),
+            uses_reserve: false,
             clock: ServerClock::default(),
         }
     }
@@ -214,7 +217,13 @@ impl RedisStore {
     ) -> Result<Vec<Reply>, StoreError> {
         let failed = |why| StoreError::from(unreachable(&self.address, why));
         let client_failed = |error: redis::RedisError| failed(reason(&error));
-        let command = |call, naming| self.scripts.command(&self.names, call, naming);
+        let command = |call: &Call, naming| {
+            let mut command = self.scripts.command(&self.names, call, naming);
+            if self.uses_reserve && matches!(call.request, Request::Register(..)) {
+                command.arg("reserve");
+            }
+            command
+        };
         let commands = calls.iter().map(|call| command(call, Naming::Hash));
         let mut answers = self.durability.run(connection, commands)?;
         // If the server's script cache was flushed, repeat the calls that failed for that reason.
@@ -302,7 +311,7 @@ impl AcceptorStore for RedisStore {
         }
         for reply in &mut replies {
             if let Reply::Status(status) = reply {
-                space::note(&mut connection, status)
+                self.uses_reserve = space::note(&mut connection, status)
                     .map_err(|error| unreachable(&self.address, reason(&error)))?;
             }
         }

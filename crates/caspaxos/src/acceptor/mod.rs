@@ -164,6 +164,9 @@ impl<R: Registers> Acceptor<R> {
             return Ok(true);
         }
         let Request::Register(key, request) = request else { return Ok(false) };
+        if self.membership.fence.awaits_rescan_after_retirement() && self.registers.has_reserve() {
+            return Ok(true);
+        }
         let takes_refreshes = self.registers.has_space_for_refreshes();
         let adds_no_data = |register: &Register| match request {
             // A prepare on a key with a TTL counts as a refresh, because it takes space too and

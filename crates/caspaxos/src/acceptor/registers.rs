@@ -61,6 +61,11 @@ pub trait Registers {
         !self.is_full()
     }
 
+    /// Whether a full store can still take a little new data.
+    fn has_reserve(&self) -> bool {
+        self.has_space_for_deletes()
+    }
+
     /// Whether TTLs can be refreshed. Refreshes must leave enough of the reserved space for the
     /// deletes that can free the disk.
     fn has_space_for_refreshes(&self) -> bool {

@@ -109,6 +109,11 @@ impl ResourceAccount {
         history_bytes <= budget_bytes.midpoint(limit.hard_bytes - live_bytes)
     }
 
+    /// Whether even the memory that a full member keeps in reserve is used up.
+    pub fn is_exhausted(&self) -> bool {
+        self.stage == Stage::Exhausted
+    }
+
     /// The memory of a CASPaxos acceptor's deleted keys, which are all the history that it has.
     pub fn tombstone_bytes(&self) -> u64 {
         if self.may_lag { 0 } else { self.memory.data_memory.history_bytes }

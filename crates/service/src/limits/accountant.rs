@@ -130,7 +130,7 @@ impl Accountant {
     /// Records what keeps deleted CASPaxos keys from being collected, while that is urgent.
     pub fn set_uncollected(&self, obstacle: Option<String>) {
         *lock(&self.uncollected) =
-            obstacle.map(|why| format!("deleted keys are not collected, because {why}"));
+            obstacle.map(|why| format!("deleted keys are not collected yet, because {why}"));
     }
 
     /// The error for a write that lacks space. It names uncollected keys if they are the cause.

@@ -4,7 +4,7 @@
 -- under the same ballot is an alarm.
 -- ARGV: 5 the ballot, 6 the ballot to promise, 7 the value, 8 the key, 9 'dead', 'live'
 -- or 'leased', 10 'consistent' when a proposer can have come to the value,
--- 11 the hint for the feeds.
+-- 11 the hint for the feeds, 12 present if a full server must take it too.
 
 local ballot, next_ballot, value, key = ARGV[5], ARGV[6], ARGV[7], ARGV[8]
 if ARGV[10] ~= 'consistent' then
@@ -30,7 +30,7 @@ end
 if below(promise, ballot) then
   promise = ballot
 end
-if is_reserved(key) then
+if is_reserved(key) or ARGV[12] then
   begin_small_write()
 end
 redis.call('HSET', KEYS[1], 'promise', promise, 'accepted', ballot, 'value', value)

@@ -1,6 +1,6 @@
 -- Rule 1, as crates/caspaxos/src/acceptor/steps.rs has it: promises a ballot that is
 -- above everything the register has met.
--- ARGV: 5 the ballot, 6 the key.
+-- ARGV: 5 the ballot, 6 the key, 7 present if a full server must take it too.
 
 local too_high = count(ARGV[5])
 if too_high then
@@ -10,7 +10,7 @@ local promise, accepted = ballots()
 if not below(promise, ARGV[5]) or not below(accepted, ARGV[5]) then
   return conflict(promise, accepted, false)
 end
-if is_reserved(ARGV[6]) then
+if is_reserved(ARGV[6]) or ARGV[7] then
   begin_small_write()
 end
 if promise == ZERO and accepted == ZERO then

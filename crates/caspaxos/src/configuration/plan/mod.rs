@@ -88,6 +88,12 @@ pub enum PlanError {
          `shrink` of {0}"
     )]
     UnderWay(AcceptorId),
+    /// Removing an acceptor would also remove this one, which a repair has taken out of the lists.
+    #[error(
+        "acceptor {0} is away or being repaired, and would be removed too; start it and wait for \
+         its repair, or remove it first with `gryadkactl acceptors shrink {0}`"
+    )]
+    Repairing(AcceptorId),
     /// The lists have a shape that this planner never produces.
     #[error(
         "the prepare list ({prepare}) and the accept list ({accept}) differ by more than one \
@@ -141,7 +147,7 @@ pub fn majority(count: usize) -> usize {
 
 /// Returns the next action of an operation.
 pub fn next(lists: &Lists, operation: &Operation) -> Result<Next, PlanError> {
-    if let Some(step) = operation.abandon_repair(lists) {
+    if let Some(step) = operation.abandon_repair(lists)? {
         return Ok(if lists.rescan_needed { Next::Rescan } else { Next::Step(step) });
     }
     let shape = Shape::of(lists)?;
@@ -231,14 +237,21 @@ impl Operation {
     }
 
     /// The step that ends the repair of the acceptor to remove, if that has left the lists already.
-    fn abandon_repair(&self, lists: &Lists) -> Option<NextLists> {
-        let (Operation::Shrink(old) | Operation::Replace { old, .. }) = self else { return None };
-        lists.repairing.as_ref().filter(|target| *target == old && !lists.has(old))?;
+    fn abandon_repair(&self, lists: &Lists) -> Result<Option<NextLists>, PlanError> {
+        let (Operation::Shrink(old) | Operation::Replace { old, .. }) = self else {
+            return Ok(None);
+        };
+        let Some(target) = lists.repairing.as_ref().filter(|id| !lists.has(id)) else {
+            return Ok(None);
+        };
+        if target != old {
+            return Err(PlanError::Repairing(target.clone()));
+        }
         let others = &lists.prepare.acceptors;
-        Some(match self.newcomer().filter(|new| !lists.has(new)) {
+        Ok(Some(match self.newcomer().filter(|new| !lists.has(new)) {
             Some(new) => Shape::Settled(others).step(Wanted::With(new.clone())),
             None => both(others),
-        })
+        }))
     }
 
     /// The acceptor to add or remove next, or `None` if the lists are already as requested.

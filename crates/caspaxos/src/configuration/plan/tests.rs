@@ -169,6 +169,7 @@ fn an_acceptor_that_a_repair_has_taken_out_can_be_removed_or_replaced() {
     for count in 3..=MAX_ACCEPTORS {
         let whole = settled(count);
         let out = whole.after(crate::repair::leave(&whole, &id(1))).unwrap();
+        assert_eq!(next(&lists(&out), &Operation::Shrink(id(2))), Err(PlanError::Repairing(id(1))));
         let replace = Operation::Replace { old: id(1), new: id(9) };
         for (operation, size) in [(Operation::Shrink(id(1)), count - 1), (replace, count)] {
             let end = way(out.clone(), &operation).pop().unwrap();

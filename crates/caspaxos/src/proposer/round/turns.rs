@@ -7,7 +7,8 @@
 //! out. The lowest ticket waits for nobody. Its holder returns it when it sends its accept.
 //!
 //! A ticket is a prepare whose ballot has the number as its counter, and no incarnation. No round
-//! uses such a ballot, and an acceptor rejects it like any other prepare that is too low.
+//! uses such a ballot, and an acceptor treats it like any other prepare. It is nearly always too
+//! low. Only an acceptor without the key promises it, which leaves a register for the collector.
 //!
 //! There is no leader. A ticket covers one key and one round, and expires unless it is repeated, so
 //! a dead rival costs one wait. A rival that wastes its turns is ignored for a while. Renewals and

@@ -46,7 +46,9 @@ pub fn describe(lists: &Lists, step: &NextLists) -> String {
     let parts =
         [("accept", &lists.accept, &step.accept), ("prepare", &lists.prepare, &step.prepare)];
     let parts = parts.iter().filter_map(|(name, old, new)| describe_list(name, old, new));
-    let abandoned = lists.repairing.iter().map(|id| format!("the repair of {id} ends"));
+    let abandoned =
+        lists.repairing.iter().filter(|id| !lists.has(id) && !step.accept.acceptors.contains(id));
+    let abandoned = abandoned.map(|id| format!("{id} is removed, and will not be repaired"));
     parts.chain(abandoned).collect::<Vec<_>>().join("; ")
 }
 
