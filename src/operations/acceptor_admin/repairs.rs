@@ -247,7 +247,11 @@ fn describe(now: &Configuration, next: &Next, fetched: Option<u64>, keys: u64) -
     let target = now.repairing();
     let away = target.as_ref().filter(|it| it.is_retired && fetched.is_none());
     let waits_for = waits_for.cloned().or_else(|| {
-        Some(format!("acceptor {} is away, and the others are going on without it", away?.id))
+        Some(format!(
+            "acceptor {} is away, and the others are copying each other's keys to go on without \
+             it; if this persists, raise their limits",
+            away?.id
+        ))
     });
     (target.is_some() || waits_for.is_some()).then(|| Repair {
         is_in_progress: true,

@@ -59,7 +59,7 @@ pub struct RedisStore {
     /// Redis's error for the latest write that failed because its memory or disk was full.
     why_full: String,
     /// Whether prepares and accepts may exceed the server's `maxmemory`, as of the latest status.
-    uses_reserve: bool,
+    needs_reserve: bool,
     clock: ServerClock,
 }
 
@@ -94,7 +94,7 @@ impl RedisStore {
             unconfirmed: None,
             timeout: RESPONSE_TIMEOUT,
             why_full: String::new(),
-            uses_reserve: false,
+            needs_reserve: false,
             clock: ServerClock::default(),
         }
     }
@@ -217,9 +217,11 @@ impl RedisStore {
     ) -> Result<Vec<Reply>, StoreError> {
         let failed = |why| StoreError::from(unreachable(&self.address, why));
         let client_failed = |error: redis::RedisError| failed(reason(&error));
+        let uses_reserve =
+            self.needs_reserve && space::has_reserve(connection).map_err(client_failed)?;
         let command = |call: &Call, naming| {
             let mut command = self.scripts.command(&self.names, call, naming);
-            if self.uses_reserve && matches!(call.request, Request::Register(..)) {
+            if uses_reserve && matches!(call.request, Request::Register(..)) {
                 command.arg("reserve");
             }
             command
@@ -311,7 +313,8 @@ impl AcceptorStore for RedisStore {
         }
         for reply in &mut replies {
             if let Reply::Status(status) = reply {
-                self.uses_reserve = space::note(&mut connection, status)
+                self.needs_reserve = status.fence.awaits_rescan_after_retirement();
+                space::note(&mut connection, status)
                     .map_err(|error| unreachable(&self.address, reason(&error)))?;
             }
         }

@@ -245,7 +245,11 @@ impl Operation {
             return Ok(None);
         };
         if target != old {
-            return Err(PlanError::Repairing(target.clone()));
+            return if lists.has(old) {
+                Err(PlanError::Repairing(target.clone()))
+            } else {
+                Ok(None)
+            };
         }
         let others = &lists.prepare.acceptors;
         Ok(Some(match self.newcomer().filter(|new| !lists.has(new)) {
