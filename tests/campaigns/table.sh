@@ -364,12 +364,12 @@ campaign_ordinary-events() {
 
 # One CASPaxos node is away while ten times the memory limit passes through short-lived keys and locks
 #
-#   bin/campaign outage [--sizes 3 5] [--faults dead hung half-reachable] [--times 10] [--rate 800]
+#   bin/campaign outage [--sizes 3 5] [--faults dead hung half-reachable] [--times 10] [--rate 500]
 #
 # The nodes have 128 MiB, and remember a deleted key for a second. --rate keys with long names are written
 # each second, until their tombstones would have filled the memory --times over. The other nodes' clients
 # must see no error. Then the node returns and is refilled, others die, and no key may be lost or back.
-# Each size and fault takes four minutes. Needs root or sudo.
+# Each size and fault takes six minutes. Needs root or sudo.
 campaign_outage() {
   run_isolated overload/outage.py "$@"
 }

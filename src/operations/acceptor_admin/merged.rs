@@ -60,7 +60,7 @@ impl<'a> Merged<'a> {
         self.registers.retain_mut(|register| {
             register.is_chosen = register.votes >= accept.size;
             let key = &register.entry.key;
-            !key.is_reserved() && self.end.as_ref().is_none_or(|end| key <= end)
+            self.end.as_ref().is_none_or(|end| key <= end)
         });
     }
 
@@ -69,11 +69,17 @@ impl<'a> Merged<'a> {
     }
 
     pub fn is_chosen(&self) -> bool {
-        self.registers.iter().all(|register| register.is_chosen)
+        self.registers.iter().all(|it| it.is_chosen || it.entry.key.is_reserved())
     }
 
     /// Returns clients' registers in key order, tombstones included, and the key to continue after.
-    pub fn finish(self) -> (Vec<Newest>, Option<Key>) {
+    pub fn finish(mut self) -> (Vec<Newest>, Option<Key>) {
+        self.registers.retain(|register| !register.entry.key.is_reserved());
+        self.finish_with_reserved()
+    }
+
+    /// Like [`Merged::finish`], but with the cluster's own registers, such as its configuration.
+    pub fn finish_with_reserved(self) -> (Vec<Newest>, Option<Key>) {
         (self.registers, self.end)
     }
 }

@@ -33,6 +33,7 @@ use service::node::context::Context;
 use service::redis::registers::Operation;
 use tokio::sync::oneshot;
 
+use self::merged::{Merged, Newest, Scanned};
 use super::Location;
 use crate::actors::admin::{
     Describe, FindObstacles, Inquire, IsTransferring, MAX_TRANSFER_TIME, Obstacles, ProposerView,
@@ -320,12 +321,16 @@ impl AcceptorAdmin {
     /// accept quorum that has ever chosen a value (CASPaxos §2.3).
     pub async fn rescan(&self, after: Option<Key>, most: usize) -> Result<Rescanned, RescanError> {
         let configuration = self.configuration();
-        let (mut keys, mut after) = self.next_keys(&configuration, after).await?;
-        if keys.len() > most {
-            keys.truncate(most);
-            after = keys.last().cloned();
+        let (mut registers, mut after) = self.next_registers(&configuration, after).await?;
+        if registers.len() > most {
+            registers.truncate(most);
+            after = registers.last().map(|it| it.entry.key.clone());
         }
-        let rescanned = self.read_all(keys).await?.len();
+        let rescanned = registers.len();
+        // Reading a value that an accept quorum has listed would change nothing (rule 10), and no
+        // other acceptor needs such a tombstone. Skipping them lets collection resume much sooner.
+        registers.retain(|it| !it.is_chosen || (self.rewrites && it.entry.record.is_live()));
+        self.read_all(registers.into_iter().map(|it| it.entry.key).collect()).await?;
         let config_version = self.configuration().epoch;
         if config_version != configuration.epoch {
             return Err(RescanError::Reconfigured(configuration.epoch, config_version));
@@ -365,12 +370,12 @@ impl AcceptorAdmin {
         futures::stream::iter(reads).buffered(Self::KEYS_AT_ONCE).try_collect().await
     }
 
-    /// Returns one page of the keys that a prepare quorum lists, and the key to continue after.
-    async fn next_keys(
+    /// Returns one page of the registers that a prepare quorum lists, and the key to continue after.
+    async fn next_registers(
         &self,
         configuration: &Configuration,
         after: Option<Key>,
-    ) -> Result<(Vec<Key>, Option<Key>), RescanError> {
+    ) -> Result<(Vec<Newest>, Option<Key>), RescanError> {
         let (kind, limit_bytes) = (ListKind::Accepted, Self::PAGE_BYTES);
         let request = ListRequest { kind, prefix: String::new(), after, limit_bytes };
         let asked = configuration
@@ -379,19 +384,14 @@ impl AcceptorAdmin {
             .iter()
             .map(async |id| (id.clone(), self.list(id.clone(), None, request.clone()).await));
         let mut pages: FuturesUnordered<_> = asked.collect();
-        let (mut responded, mut keys, mut end) = (Vec::new(), Vec::new(), None::<Key>);
-        while !configuration.prepare.is_met_by(&responded) {
-            let Some((id, page)) = pages.next().await else { return Err(RescanError::NoQuorum) };
-            let Ok(page) = page else { continue };
-            responded.push(id);
-            keys.extend(page.entries.into_iter().map(|entry| entry.key));
-            // Keys after the end of any one page may be missing, so stop at the lowest such end.
-            end = end.into_iter().chain(page.more_after).min();
+        let mut merged = Merged::new(configuration);
+        while !merged.has_quorum() {
+            let (from, page) = pages.next().await.ok_or(RescanError::NoQuorum)?;
+            if let Ok(page) = page {
+                merged.add(Scanned { from, page, annotations: Vec::new() });
+            }
         }
-        keys.retain(|key| end.as_ref().is_none_or(|end| key <= end));
-        keys.sort_unstable();
-        keys.dedup();
-        Ok((keys, end))
+        Ok(merged.finish_with_reserved())
     }
 
     /// Describes the first shard's state. If there are several shards, `shards` lists all

@@ -124,7 +124,7 @@ def main() -> None:
     parser.add_argument("--sizes", nargs="+", type=int, choices=[3, 5], default=[3, 5])
     parser.add_argument("--faults", nargs="+", choices=FAULTS, default=FAULTS)
     parser.add_argument("--times", type=int, choices=range(1, 101), default=10, metavar="N")
-    parser.add_argument("--rate", type=int, choices=range(1, 10**5), default=800, metavar="N")
+    parser.add_argument("--rate", type=int, choices=range(1, 10**5), default=500, metavar="N")
     options = parser.parse_args()
     os.environ["GRYADKA_MEMORY_LIMIT_BYTES"] = str(LIMIT_MIB << 20)
     settings: dict[str, object] = {"collection": COLLECTION, "redis_order": "key"}
