@@ -230,7 +230,11 @@ fn full_memory_takes_new_keys_only_for_the_rescan_after_a_retirement() {
         let fence = Fence { epoch, configuration, ..Fence::default() };
         let raise = Request::Membership(MembershipRequest::RaiseFence { fence });
         store.serve(&[in_epoch(epoch.0, raise)]).unwrap();
-        disk.shared_account().update(|account| account.stage = stage);
+        let account = disk.shared_account().update(|account| {
+            account.memory.measurement.limit_bytes = 100 << 20;
+            account.memory.data_memory.key_bytes = (stage.percent() + 1) << 20;
+        });
+        assert_eq!(account.stage, stage);
         let write = Call { epoch, ..put(&format!("k{}", epoch.0), 1, "a") };
         assert_eq!(store.serve(&[write]).unwrap(), [expected], "{stage:?} {now:?}");
     }
