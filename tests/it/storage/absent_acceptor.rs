@@ -39,8 +39,10 @@ fn start(file: &Value, address: String, self_repair: bool) -> Cluster {
 /// Writes keys with long names that expire at once, until `is_enough` says so of a batch's errors.
 fn flood(cluster: &Cluster, mut is_enough: impl FnMut(&str) -> bool) {
     let url = format!("redis://{}:{REDIS_PORT}", cluster.address);
-    let mut connection = crate::api::redis::open(&::redis::Client::open(url).unwrap());
+    let client = ::redis::Client::open(url).unwrap();
     repeat_until("the flood has its effect", 300, || {
+        // A node closes its connections if it hears no quorum for a while, as on a busy machine.
+        let mut connection = crate::api::redis::open(&client);
         let mut batch = ::redis::pipe();
         for _ in 0..100 {
             let key = format!("{}{}", rand::random::<u64>(), "x".repeat(3800));
@@ -55,10 +57,14 @@ fn configuration(cluster: &Cluster) -> Value {
 }
 
 fn wait_until_collected(cluster: &Cluster) {
-    wait_until("the tombstones are gone", || {
-        let acceptors = get(&format!("{}/acceptors", cluster.admin_url(0))).json();
-        acceptors.as_array().unwrap().iter().all(|it| it["status"]["deleted"] == 0)
-    });
+    // A readiness probe may leave a register under a reserved name, which is never collected.
+    let is_clean = |id: &str| {
+        let page =
+            get(&format!("{}/acceptors/{id}/keys?deleted=true", cluster.admin_url(0))).json();
+        let is_reserved = |it: &Value| it["key"].as_str().unwrap().starts_with('\0');
+        page["keys"].as_array().is_some_and(|keys| keys.iter().all(is_reserved))
+    };
+    wait_until("the tombstones are gone", || is_clean("a1") && is_clean("a2"));
 }
 
 /// Deletes a key that the absent acceptor holds, and has the others collect it.
@@ -110,7 +116,7 @@ fn the_others_collect_and_refill_it_when_it_returns() {
 fn acceptors_in_redis_do_the_same() {
     let address = own_address();
     let mut servers =
-        [6381, 6382, 6383].map(|port| RedisServer::at(&address, port, &["--maxmemory", "64mb"]));
+        [6381, 6382, 6383].map(|port| RedisServer::at(&address, port, &["--maxmemory", "32mb"]));
     let mut file = file(&address);
     move_to_redis(&mut file, &address, 6381);
     let cluster = start(&file, address, true);

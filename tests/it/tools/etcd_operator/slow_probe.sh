@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# This node catches up while its probe waits, and only after its metrics have been read once.
+# This node catches up while its probe waits, and only after its status has been read once.
 python3 -c '
 import http.server, json, threading
 is_read, keys = threading.Event(), 0
@@ -7,8 +7,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         global keys
         body = json.dumps({"node": "m1", "clusterId": "1", "health": "true"})
-        if self.path == "/metrics":
-            body = f"gryadka_v3_keys {keys}\n"
+        if self.path == "/v2/admin/status":
+            body = json.dumps({"v3": {"keys": keys}})
             is_read.set()
         elif self.path == "/health":
             is_read.wait()
