@@ -192,13 +192,17 @@ impl Scenario {
     /// The outage is short, or nothing is crowded, or another node collects, or two nodes are away.
     fn harmless_outage(&mut self) -> Result<(), String> {
         self.seen.harmless_outages += 1;
-        let (outage, mut duration) = (self.draw_outage(), 2 * ABSENCE_TIMEOUT);
+        let (mut outage, mut duration) = (self.draw_outage(), 2 * ABSENCE_TIMEOUT);
         let case = self.world.random.random_range(0..4);
         match case {
             0 => duration = ABSENCE_TIMEOUT / 2,
             1 if self.others.len() > 2 => {
                 let second = self.others.pop().expect("there are four");
                 self.world.stop(second);
+                // A node whose own calls work would miss only the second, and rightly retire it.
+                if matches!(outage, Outage::Unreachable(_)) {
+                    outage = Outage::Dead;
+                }
             }
             1 | 2 => {
                 self.world.links.insert((self.others[0], self.absent), Link::DropsReplies);
