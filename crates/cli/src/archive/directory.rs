@@ -1,5 +1,10 @@
-//! The files of an archive. Each is created atomically, and never changes. A file that has
-//! moved into a pack is still listed and read under its own name.
+//! Reads and writes the files of an *archive*, the directory that `gryadkactl backup --follow`
+//! fills with full backups, *segments* (v3 changes, in chunks called *parts*) and *increments*
+//! (changes of v2 keys and users).
+//!
+//! Each file is created atomically, and never changes. Small files later move into *packs*, which
+//! hold many of them; until then they are *loose*. A packed file is still listed and read under its
+//! own name.
 
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io::{self, ErrorKind, Read, Take, Write};
@@ -183,6 +188,7 @@ impl Directory {
 
     fn parts(&self, name: &FileName) -> io::Result<Parts> {
         let file = zstd::Decoder::new(self.open_file(name)?)?;
+        // A name without a link (the IDs of its predecessors) is in format 1, which has no parts.
         if name.link.is_some() {
             return Ok(Box::new(Segment::read_parts(file)));
         }
@@ -221,7 +227,7 @@ impl Directory {
         Ok(staged)
     }
 
-    /// Runs one [`Round`] of packing.
+    /// Packs the loose files, and deletes the loose copies that an earlier [`Round`] has packed.
     pub(crate) fn pack(&self) -> Result<(), ControlError> {
         let (loose, packs) = self.scan()?;
         let round = Round::plan(&loose, |name| packs.places.contains_key(name));
@@ -239,7 +245,7 @@ impl Directory {
         Ok(())
     }
 
-    /// Removes these files. One in a pack stays as long as another file of that pack does.
+    /// Removes these files. A pack is removed only if `names` has all of its files.
     pub(crate) fn remove(&self, names: &[FileName]) -> Result<(), ControlError> {
         self.remove_paths(names.iter().map(|name| self.path(name)))?;
         self.remove_paths(self.packs().holding_only(names).into_iter().map(PathBuf::from))
@@ -252,7 +258,8 @@ impl Directory {
         })
     }
 
-    /// The path of the empty file which records that `full` is a lost cluster's last full backup.
+    /// The path of the empty file that protects `full` from expiry, because it is the last full
+    /// backup of a cluster that was replaced or rolled back.
     pub(crate) fn lost_marker(&self, full: &FileName) -> PathBuf {
         self.path(full).with_extension("lost")
     }

@@ -1,8 +1,14 @@
-//! Chooses the increments that a restore applies to a full backup, and adds up their changes.
+//! Chooses the increments that a restore applies to a full backup, and adds up their changes. An
+//! *increment* is an archive file with the changes of v2 keys and users, which have no v3 revision.
+//! The module does no I/O.
 //!
-//! A timeline's increments form one sequence. The first one after a full backup fits both that
-//! backup and the increment before it, so any earlier full backup can serve as the base. The module
-//! does no I/O.
+//! The increments of a *chain* (an unbroken series of archive files) form one sequence. The first
+//! one after a full backup applies both to that backup and to the increment before it, so any
+//! earlier full backup can serve as the base.
+//!
+//! Full backups and increments share one series of ascending IDs. In a file's name, `link().full`
+//! is the newest of these IDs, and `fulls()` is its sequence number. A *witness* is a file whose
+//! name has an increment's ID, which shows that the increment was still current at that time.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +23,8 @@ use crate::keyspace::v3::when::{Time, When};
 
 pub type ReadIncrement<'a> = &'a dyn Fn(&FileName) -> Result<Increment, ControlError>;
 
-/// Whether a v2 node is a key, and its path. This sorts as a backup does: directories come first.
+/// Whether a v2 node is a key (not a directory), and its path. As in a backup, directories sort
+/// first.
 pub type NodeName = (bool, Key);
 
 pub fn name_of(item: &Item) -> NodeName {
@@ -63,7 +70,8 @@ impl<'a> Sequence<'a> {
             When::Current => (all.len(), false),
             When::Time(time) => count_until(all, time, now),
             When::Revision(revision) => {
-                // A name has the revision that was archived. The cluster may have been further.
+                // A file's name has only the last archived revision, and the cluster may have been
+                // ahead of that. The file's contents have the cluster's revision.
                 let mut count = all.partition_point(|it| it.last <= revision);
                 while count > 0 && read(&all[count - 1])?.revision > revision {
                     count -= 1;
@@ -83,6 +91,7 @@ impl<'a> Sequence<'a> {
                 witnesses().any(|it| it.last >= revision) || read(last)?.revision == revision
             }
         };
+        // Without a witness, the next increment shows what may have changed before `when`.
         let doubt = match later.first() {
             _ if is_ambiguous => Doubt::Keys,
             _ if is_witnessed => Doubt::None,
@@ -118,7 +127,8 @@ impl<'a> Sequence<'a> {
             let increment = read(name)?;
             let is_next = match previous.replace(increment.id) {
                 Some(id) => increment.previous == id,
-                // Several full backups may lie between two increments.
+                // The first increment continues one from before `base` (0 means none), or else must
+                // directly follow `base`. Several full backups may lie between two increments.
                 None if (1..base.link().full).contains(&increment.previous) => true,
                 None => name.link().fulls() == base.link().fulls() + 1,
             };

@@ -2,6 +2,9 @@
 //! of increments with the changes of v2 keys and users. Start at `Archive`. `catalog` groups the
 //! files into *chains* (unbroken sequences of files), `choice` and `increments` pick the files that
 //! a restore needs, and `assembly` turns them into a backup.
+//!
+//! `gryadkactl backup --follow` writes the archive (`recorder`). The commands `restore`, `v3 revert
+//! --from`, `v3 history --from` and `backup --verify` read it.
 
 mod assembly;
 pub mod catalog;
@@ -115,6 +118,8 @@ impl Archive {
         self.read(&self.resolve(when)?, when, selection)
     }
 
+    /// Reads the chosen full backup, or an earlier one if that is corrupt, and applies the changes
+    /// up to the chosen revision.
     fn read(
         &self,
         choice: &Choice,
@@ -170,6 +175,7 @@ impl Archive {
 
     /// Shows the operator the changes on both sides of the chosen revision.
     fn preview(&self, choice: &Choice) {
+        // Revision 1 is the empty cluster, so it has no change.
         for revision in choice.revision.max(2)..=choice.chain.last().min(choice.revision + 1) {
             let names = choice.chain.between(revision - 1, revision);
             let mut parts = names.flat_map(|name| self.directory.read_segment(name)).flatten();
@@ -257,6 +263,7 @@ pub fn origin(directory: &Directory, full: &FileName) -> Result<Origin, ControlE
     Ok(Input::open(&directory.path(full), false)?.entries()?.into_origin())
 }
 
+/// Parses the hexadecimal cluster ID in a backup's header; 0 if it is missing or not a number.
 pub fn parse_id(cluster_id: Option<String>) -> u64 {
     cluster_id.and_then(|id| u64::from_str_radix(&id, 16).ok()).unwrap_or(0)
 }

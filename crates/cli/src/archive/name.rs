@@ -1,21 +1,22 @@
-//! Archive file names, which encode a file's revisions and its predecessor.
+//! The file names in an archive, the directory that `gryadkactl backup --follow` writes. A name
+//! encodes the file's revisions and its predecessor, so a listing shows what can be restored.
 //!
 //! Every name starts with the number of its *timeline*, an unbroken history:
 //!
 //! - `TIMELINE_REVISION_TIME_HISTORY-FULL-PREVIOUS.backup` is an ordinary backup. An empty file of
 //!   the same name with `.lost` marks the last backup of a lost cluster, which never expires.
-//! - `TIMELINE_FIRST_LAST_TIME_HISTORY-FULL-PREVIOUS-ID.changes` has the changes of these
-//!   revisions.
+//! - `TIMELINE_FIRST_LAST_TIME_HISTORY-FULL-PREVIOUS-ID.changes` is a *segment*: it has the v3
+//!   changes of these revisions.
 //! - `TIMELINE_REVISION_TIME_HISTORY-FULL-PREVIOUS.increment` has the changes of v2 keys and users
 //!   up to that time. The revision is the last one that was archived then.
 //! - `TIMELINE_REVISION_TIME_HISTORY-FULL-PREVIOUS.idle` is empty. Nothing had changed by that
 //!   time.
 //! - Any of these names followed by `.pack` is a file that holds that file and later ones.
 //!
-//! `TIME` is in UTC. `HISTORY` is random for each archive, and `ID` for each file of changes.
+//! `TIME` is in UTC. `HISTORY` is random for each archive, and `ID` for each segment.
 //! `PREVIOUS` is the preceding file's `ID`, and `FULL` identifies the newest *backup*, which is a
-//! full backup or an increment. In format 1, the names end with the time, and such an archive is
-//! continued with a `HISTORY` of 0.
+//! full backup or an increment. In the older archive format 1, the names end with the time, and
+//! such an archive is continued with a `HISTORY` of 0.
 
 use std::fmt;
 use std::time::{Duration, SystemTime};
@@ -128,6 +129,7 @@ impl FileName {
         let time = Time(time.duration_since(SystemTime::UNIX_EPOCH).ok()?.as_millis() as i64);
         let link = fields.next().and_then(Link::parse);
         let parsed = FileName { timeline, after, last, time, kind, link };
+        // The round trip also rejects unknown extensions, which were parsed as `Idle` above.
         (first <= last && parsed.to_string() == name).then_some(parsed)
     }
 }

@@ -1,14 +1,18 @@
-//! Decides whether a full backup's users and roles still held at a later point that no increment
-//! precedes, as in all periods of formats 1 and 2.
+//! Decides whether a full backup's users and roles were still current (*held*) at a later point of
+//! an archive, which a restore has asked for. This is needed only if no *increment*, a file with
+//! the changes of users, precedes that point. The older archive formats 1 and 2 have no increments.
 //!
-//! A cluster keeps no history of them, but their *version* rises with each change. So they held at
-//! a point if a *witness*, a file from that point or after it, shows the same version:
+//! A cluster keeps no history of its users, but their *version* rises with each change. So they
+//! held at a point if a *witness*, a file from that point or after it, shows the same version:
 //!
-//! - A segment states the version that the follower saw after its last change.
-//! - An idle file is written only while the version is that of the newest full backup.
+//! - A segment (a file of v3 changes) states the version that its writer, the *follower*, saw after
+//!   the segment's last change.
+//! - An idle file (an empty marker) is written only while the version equals the newest full
+//!   backup's.
 //! - The next full backup or increment states its own version.
 //!
-//! No witness exists from the last look before a change until the backup that follows it.
+//! No witness exists between the follower's last check before a change and the next backup. In a
+//! file's name, `link().full` is the newest backup's ID, and `fulls()` is its sequence number.
 
 use backup::Entry;
 
@@ -19,7 +23,8 @@ use crate::backup::input::Input;
 use crate::error::ControlError;
 use crate::keyspace::v3::when::Time;
 
-/// Combines etcd's auth revision with the one change that does not raise it. A new cluster has 0.
+/// Combines etcd's auth revision with whether authentication is enabled, because enabling it does
+/// not raise that revision. A new cluster has version 0.
 pub fn version(auth_revision: u64, is_enabled: bool) -> u64 {
     auth_revision.saturating_sub(1).saturating_mul(2) | u64::from(is_enabled)
 }

@@ -1,7 +1,10 @@
-//! Checks that the files of an archive are intact and complete, and belong to one history.
+//! `gryadkactl backup --verify` for an archive: checks that its files are intact and complete, and
+//! belong to one history. A *chain* is a sequence of files without a gap. A *timeline* is a period
+//! that the archive's writer has followed without a break, so it should be a single chain.
 //!
-//! Files of format 1 have no links, so their contents must show that they belong together: the
-//! changes after one full backup have to lead to the keys of the next.
+//! File names normally have *links*, the IDs of their predecessors. Files of the older format 1
+//! have none, so their contents must show that they belong together: the changes after one full
+//! backup have to lead to the keys of the next. A restore runs that check too (`check_around`).
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
@@ -94,7 +97,8 @@ pub fn verify_archive(path: &Path) -> Result<(), ControlError> {
 }
 
 impl Archive {
-    /// Prints the span before each increment that has found a change of users or roles.
+    /// Prints the spans in which the users and roles are unknown: they changed at some time between
+    /// the last check and the increment (a file of such changes) that recorded it.
     fn list_unknown_users(&self, chain: &Chain) {
         let mut since = None;
         for BlindSpan { start, end, next } in chain.blind_spans() {
@@ -157,6 +161,7 @@ impl Archive {
         keys.try_fold(0, |digest, pair| Ok(digest ^ fingerprint(&pair.map_err(unspooled)?)))
     }
 
+    /// The error for two files that come from different histories.
     pub(super) fn mixed(&self, one: &FileName, other: &FileName) -> ControlError {
         self.directory.invalid(&format!(
             "{one} and {other} are of different histories; move the files of one history away"

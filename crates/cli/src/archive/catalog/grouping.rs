@@ -1,9 +1,14 @@
-//! Groups an archive's files into chains, by their names alone. Start at `Chain::split`.
+//! Groups the files of a backup archive into *chains*, sequences without a gap, by their names
+//! alone. Start at `Chain::split`.
 //!
-//! The *link* in a file's name has the ID of the segment before it (`previous`), and that of the
-//! newest backup (`full`). `fulls` is that backup's sequence number. After a rollback, two segments
-//! can have the same predecessor, and each branch then becomes a chain. The older archive format 1
-//! has no links, so its files are chained by revision.
+//! A *segment* has the v3 changes of the revisions `after + 1..=last`. The other files are
+//! *backups* (full ones, and increments with v2 keys and users) and empty idle files. The *link* in
+//! a file's name has the IDs of the segment before it (`previous`) and of the newest backup
+//! (`full`), and `fulls()` is that backup's sequence number. A *history* is one archive, and a
+//! *timeline* is an unbroken period of it.
+//!
+//! After a rollback, two segments can have the same predecessor, and each branch then becomes a
+//! chain. The older archive format 1 has no links, so its files are chained by revision.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -36,6 +41,7 @@ impl Chain {
             let end = ends.entry(chain.history()).or_insert(Time(0));
             *end = chain.end_time().max(*end);
         }
+        // Keep each archive's chains together. The archive that ends latest comes last.
         chains.sort_by_cached_key(|it| {
             (ends[&it.history()], it.history(), it.timeline(), it.end_time(), it.last())
         });
@@ -100,6 +106,7 @@ fn linked_chains(files: &[FileName]) -> Vec<Chain> {
         let mut chain = Chain { segments: path.copied().collect(), ..Chain::default() };
         chain.segments.reverse();
         let revisions = chain.first().after..=tip.last;
+        // A placeholder for the segment after `tip`, so that the files after `tip` join too.
         let beyond = Link { previous: tip.link().id, full: u64::MAX, ..tip.link() };
         for next in Vec::from_iter(chain.segments.iter().map(FileName::link).chain([beyond])) {
             for &file in attached.get(&next.previous).into_iter().flatten() {

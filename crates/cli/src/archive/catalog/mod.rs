@@ -10,8 +10,8 @@
 //!
 //! The follower starts a new *timeline* if the next changes were compacted, or the cluster was
 //! replaced or restored. A directory may also hold several archives, or the branches that a
-//! rollback has made. Each of these is a chain of its own. Archives of format 1 have no links, and
-//! those of formats 1 and 2 have no increments.
+//! rollback has made. Each of these is a chain of its own. Archive format 1 has no links, and
+//! formats 1 and 2 have no increments.
 
 mod grouping;
 mod retention;
@@ -60,12 +60,14 @@ impl Chain {
         backups
     }
 
-    /// The segments and idle files. Each is written only while the backup that it names is current.
+    /// The segments and idle files. Each shows that the backup in its link (`full`) was still
+    /// current at the file's time.
     pub(crate) fn witnesses(&self) -> impl Iterator<Item = &FileName> {
         self.segments.iter().chain(&self.idle)
     }
 
-    /// For each backup, the span in which it is no longer known to have been current.
+    /// For each backup, the span from the last time at which it is known to have been current until
+    /// the next backup, or until the chain's end.
     pub(crate) fn blind_spans(&self) -> Vec<BlindSpan<'_>> {
         let mut confirmed_until = HashMap::new();
         for file in self.witnesses() {
@@ -74,6 +76,7 @@ impl Chain {
         }
         let backups = self.backups();
         let spans = backups.iter().enumerate().map(|(at, backup)| {
+            // Only an increment can be confirmed: formats 1 and 2 did not check the v2 keys.
             let until = confirmed_until.get(&backup.link().full).filter(|_| !backup.is_full());
             let start = until.map_or(backup.time, |it| backup.time.max(*it));
             let next = backups.get(at + 1).copied();
@@ -162,8 +165,8 @@ impl Chain {
         self.idle.iter().chain(changes).filter(is_after).copied().collect()
     }
 
-    /// Whether this chain's data was lost, given the first full backup after it: that comes from
-    /// another cluster, or from one that has gone back.
+    /// Whether this chain's data was lost: `next`, the first full backup after the chain, comes
+    /// from another cluster, or has a lower revision.
     pub(crate) fn is_lost(&self, next: &FileName, is_same_cluster: bool) -> bool {
         !is_same_cluster || next.last < self.last()
     }

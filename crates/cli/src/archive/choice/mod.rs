@@ -2,6 +2,10 @@
 //! unbroken sequence of archive files (`catalog`), and the *base* is the full backup to which
 //! its segments of changes are applied. If several chains match and disagree, the choice fails
 //! rather than guess. The module does no I/O.
+//!
+//! A file's name has its last revision (`last`), its time, and the ID of the newest backup when it
+//! was written (`link().full`). Chains with the same `history()` belong to one archive. Start at
+//! `Chooser::choose`.
 
 #[cfg(test)]
 mod tests;
@@ -94,6 +98,7 @@ impl<'a> Choice<'a> {
         self.chain.between(self.base().last, self.revision).last().into_iter().chain([self.base()])
     }
 
+    /// Whether `chain` has the chosen files too, as a branch does that forks after them.
     fn is_within(&self, chain: &Chain) -> bool {
         self.ends().all(|end| chain.files().any(|file| file == end))
     }
@@ -210,6 +215,7 @@ impl<'a> Chooser<'a, '_> {
 /// ambiguous, in which case the count is the lowest possible one.
 pub fn count_until(files: &[FileName], time: Time, now: Time) -> (usize, bool) {
     let mut search = Search::new(time);
+    // `Search` looks for a revision, so the files' positions serve as revisions.
     for (number, file) in (1..).zip(files) {
         search.push(TimeMark { revision: number, time_ms: file.time.0 });
     }
@@ -220,7 +226,7 @@ pub fn count_until(files: &[FileName], time: Time, now: Time) -> (usize, bool) {
 }
 
 /// The latest time that a chain covers. A chain without v3 data has only full backups, and covers
-/// the time until the next one is overdue.
+/// the time until the next one is overdue by a quarter of the last interval.
 fn covered_until(chain: &Chain) -> Time {
     match chain.fulls[..] {
         _ if chain.last() > 0 => chain.end_time().rounded_up(),

@@ -1,4 +1,5 @@
-//! The clock for an archive's timestamps, which follows the cluster's time.
+//! The clock with which `gryadkactl backup --follow` dates the files of its archive, and decides
+//! which of them have expired. It follows the cluster's time.
 //!
 //! Changes carry the cluster's timestamps, so all other files must too. A member reports its time
 //! only to the second, in the `Date` header, so this host's finer clock is used while it agrees. If
@@ -27,7 +28,9 @@ pub struct Clock {
     /// The time of the last archived change, and when it was archived.
     change: Cell<Option<(Instant, Time)>>,
     cautious: CautiousClock,
+    /// Whether the last reading disagreed with this host's clock. It prevents repeated warnings.
     was_wrong: Cell<bool>,
+    /// Whether the warning about a missing `Date` header has been printed.
     was_missing: Cell<bool>,
 }
 

@@ -1,4 +1,10 @@
-//! Writes one archive segment to a temporary file, in chunks (*parts*). Only the last is in memory.
+//! Writes one *segment*, an archive file with the v3 changes of consecutive revisions, to a
+//! temporary file. `recording.rs` pushes the changes as its watch delivers them. They are written
+//! in chunks (*parts*), and only the last part is in memory.
+//!
+//! A part also has the TTLs of its leases, and *time marks*: each dates one revision and the later
+//! ones up to the next mark. These are the cluster's own times if it stores any, and otherwise the
+//! times at which the changes arrived.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -53,6 +59,7 @@ impl<'a> Draft<'a> {
 
     pub async fn push(&mut self, change: KeyValue, mut arrived: Time) -> Result<(), Stop> {
         let revision = change.mod_revision;
+        // All changes of one revision get the same time.
         if revision == self.part.last() {
             arrived = Time(self.part.time_of(revision));
         }
@@ -119,7 +126,8 @@ impl<'a> Draft<'a> {
         }
         let Some(first) = marks.first_mut() else { return Ok(()) };
         // After a compaction or an upgrade, the cluster may have no time for the first revisions.
-        // They get the first stored time, which is later than their true time.
+        // They get the first stored time, which is later than their true time. `late_since_ms`
+        // warns readers of late times, so it is cleared only if no time is missing.
         let revision = self.part.changes[0].mod_revision;
         self.part.late_since_ms.take_if(|_| first.revision <= revision);
         first.revision = if self.part.part == 0 { self.part.after + 1 } else { revision };

@@ -1,6 +1,11 @@
 //! Takes an archive's full backups: at the start of a timeline, at regular intervals, and in
 //! place of a backlog of changes that does not fit on the disk. A *timeline* is one unbroken
 //! history in the archive. It is *restorable* once it has a full backup.
+//!
+//! `Follower` is the state of `gryadkactl backup --follow`, and a *session* is its attempt to
+//! follow one node, which ends with a `Stop`. `take_fulls` runs alongside the session's
+//! `Recording`, which writes the changes. `Follower::stuck` is the time since which the disk has
+//! rejected writes, and `attempted` is the time of the last unsuccessful full backup.
 
 use std::convert::Infallible;
 use std::fs::{self, File};
@@ -25,7 +30,8 @@ use crate::cluster::ClusterHandle;
 use crate::error::ControlError;
 use crate::keyspace::v3::when::Time;
 
-/// The pause after a failed full backup, unless only the regular interval asks for one.
+/// The pause after a failed full backup if the timeline has none yet, or the cluster has no v3
+/// data.
 const FIRST_FULL_PAUSE: Duration = Duration::from_secs(3);
 /// How long changes that do not fit on the disk are retried before a full backup replaces them.
 const BACKLOG_TIMEOUT: Duration = Duration::from_secs(30);
@@ -121,6 +127,8 @@ impl Follower<'_> {
         started.is_ok()
     }
 
+    /// Starts a new timeline with a full backup. If that fails and the newest files have expired,
+    /// it deletes them to make room.
     async fn start_timeline(&self, recording: &Recording<'_>) -> Result<(), ControlError> {
         let chain = self.prune()?;
         let direct = async {

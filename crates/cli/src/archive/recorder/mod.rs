@@ -202,6 +202,7 @@ impl Follower<'_> {
         let (key, _) = prefix_range("");
         let (client, current) =
             nodes.attempt(async |client| Ok((client.clone(), header(client, &key).await?))).await?;
+        // The changes get their own connection, so that no other response waits behind them.
         let bulk = nodes.another_client().await?;
         let chain = self.prune()?;
         let position = match &chain {
@@ -275,8 +276,9 @@ impl Follower<'_> {
         self.clock.certainly_passed().map_or(Time(i64::MIN), |it| it.minus(self.retention.keep))
     }
 
-    /// Whether a chain ends with the last backup of a lost cluster. `next` is the first full backup
-    /// after it. A marker records the verdict, because `next` expires in its turn.
+    /// Whether a chain ends with the last backup of a cluster that was replaced or rolled back.
+    /// Such a backup never expires. `next` is the first full backup after it. A marker file records
+    /// the verdict, because `next` expires later.
     fn is_lost(&self, chain: &Chain, next: &FileName) -> bool {
         let Some(last) = chain.fulls.last() else { return false };
         let marker = self.directory.lost_marker(last);

@@ -1,4 +1,5 @@
-//! Moves an archive's small files into packs, so that their number does not follow the seconds.
+//! Moves an archive's small files into *packs*, files that each hold many of them. Otherwise a busy
+//! archive would gain a file every second.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -16,7 +17,7 @@ fn interval(full_every: Duration) -> Duration {
     MAX_INTERVAL.min(full_every / MIN_ROUNDS_PER_FULL)
 }
 
-/// A failed round loses nothing, and the next one makes up for it.
+/// Packs at regular intervals. A failed round loses nothing, and the next one makes up for it.
 pub async fn keep_packing(directory: &Directory, full_every: Duration) -> Infallible {
     loop {
         tokio::time::sleep(interval(full_every)).await;

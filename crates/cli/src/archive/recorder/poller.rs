@@ -1,9 +1,10 @@
-//! Reads the changes of v2 keys and users from one node, for the archive's increments.
+//! Reads the changes of v2 keys and users from one node, for `gryadkactl backup --follow`. They go
+//! into a `Tracker`, which knows what the archive has, and from there into *increment* files.
 //!
-//! They have no v3 revision, so the poller asks for the v2 index and the users' version. If only
-//! the index has risen, it fetches the events in between. Otherwise, or if the node no longer has
-//! them all, it takes a *listing*: the start of a backup, which it compares with what the archive
-//! has.
+//! These changes have no v3 revision, so the poller compares the v2 index and the users' *version*,
+//! a number that rises with each change of users or roles. If only the index has risen, it fetches
+//! the events in between. Otherwise, or if the node no longer has them all, it takes a *listing*:
+//! the start of a backup, up to the v3 data. It compares that with what the archive has.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -118,7 +119,8 @@ impl<'a> Poller<'a> {
             let is_v3 =
                 |line: &&[u8]| line.starts_with(b"{\"v3Key") || line.starts_with(b"{\"v3Lease");
             v3_lines += chunk.split(|byte| *byte == b'\n').skip(1).filter(is_v3).count();
-            // The start of the second line shows that the first is complete.
+            // Stop the download at the second v3 line, whose start shows that the first is
+            // complete.
             if v3_lines < 2 && written.is_ok() {
                 Ok(())
             } else {
@@ -175,6 +177,7 @@ pub fn track_full(path: &Path) -> Result<Tracker, ControlError> {
 /// Reads what a chain has of the v2 keys and users; `None` if it has no full backup. It blocks.
 pub fn track_chain(directory: &Directory, chain: &Chain) -> Result<Option<Tracker>, ControlError> {
     let backups = chain.backups();
+    // Start at the last full backup that an increment follows, if there is such a backup.
     let end = backups.iter().rposition(|it| !it.is_full()).unwrap_or(backups.len());
     let Some(start) = backups[..end].iter().rposition(|it| it.is_full()) else { return Ok(None) };
     let mut tracker = track_full(&directory.path(backups[start]))?;

@@ -1,5 +1,9 @@
 //! The position at which an archive continues. Before appending, `backup --follow` checks that the
 //! cluster still has the last archived revision unchanged, which detects a rollback.
+//!
+//! A *segment* is an archive file with v3 changes, a *chain* is an unbroken sequence of files, and
+//! a *link* is the IDs that tie a file's name to its predecessors. `Stop::Broken` makes the command
+//! start a new timeline with a full backup.
 
 use client::v3::{Client, Pager, etcd_error, prefix_range, read_page};
 use etcd_proto::{Error, KeyValue, RangeRequest};
@@ -42,6 +46,7 @@ impl Head {
     }
 }
 
+/// The head of a timeline, with the evidence by which a rollback is detected.
 #[derive(Default)]
 pub struct Position {
     pub head: Head,
@@ -87,6 +92,7 @@ impl Position {
         {
             return Err(self.contradicted());
         }
+        // The digest is the XOR of the keys' fingerprints, so equal keys cancel it out.
         let Some(mut difference) = self.digest else { return Ok(()) };
         let mut pager = Pager::new(prefix_range(""));
         while let Some(request) = pager.request(revision) {
@@ -119,6 +125,7 @@ impl Position {
         match read(self.head.revision, false).await? {
             // Ignore the compaction here: the watch that follows fails on it and reports it.
             None => Ok(true),
+            // A witness with version 0 is a deletion, so its key must be absent.
             Some(found) if found.first() == Some(witness).filter(|it| it.version > 0) => Ok(false),
             Some(_) => Err(self.contradicted()),
         }

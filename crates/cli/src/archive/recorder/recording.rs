@@ -1,10 +1,14 @@
-//! Watches all v3 keys at one node, and writes the changes into the archive's segment files.
-//! Nothing is appended until the cluster is confirmed to have the last archived revision.
+//! Watches all v3 keys at one node for `gryadkactl backup --follow`, and writes the changes into
+//! the archive's *segment* files. Nothing is appended until the cluster is confirmed to have the
+//! last archived revision. A `Recording` lasts until its first error (`Stop`).
 //!
 //! `record` writes the segments. `check` runs alongside it, and writes *idle files*: empty files
-//! which record that nothing had changed by their time. Both first call `add_increment`, so a
-//! segment or an idle file also shows that the archive had the v2 keys and users of its time. A
-//! *timeline* is one unbroken history.
+//! which record that nothing had changed by their time. Both first call `add_increment`, which
+//! writes an *increment* file if v2 keys or users have changed. So a segment or an idle file also
+//! shows that the archive had the v2 keys and users of its time.
+//!
+//! A *timeline* is one unbroken history. In its `Head`, `link.full` is the ID of the newest full
+//! backup or increment.
 
 use std::cell::Cell;
 use std::convert::Infallible;
@@ -163,6 +167,7 @@ impl<'a> Recording<'a> {
         let asked = Instant::now();
         let mut poller = self.poller.lock().await;
         let began = Instant::now();
+        // A poll that began while this call waited for the lock already covers it.
         if !self.is_confirmed.get() || poller.polled.is_some_and(|it| it >= asked) {
             return Ok(());
         }
@@ -209,6 +214,7 @@ impl<'a> Recording<'a> {
         loop {
             let after = self.revision();
             let id = self.head.get().link.next(Kind::Segment, rand::random()).id;
+            // While catching up, changes arrive late, but none is older than `complete`.
             let late_since_ms = (after < missed).then_some(complete.0);
             let cluster_id = self.cluster_id();
             let template = Segment { cluster_id, after, id, late_since_ms, ..Segment::default() };
@@ -273,6 +279,7 @@ impl<'a> Recording<'a> {
         let mut goal = None;
         let mut progressed = Instant::now();
         let mut received_bytes = 0;
+        // When the data last changed, and when the wait for the next idle file began.
         let mut changed = Instant::now();
         let mut noted = Instant::now();
         loop {

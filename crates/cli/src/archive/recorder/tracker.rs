@@ -1,5 +1,9 @@
-//! Tracks which v2 keys and users the archive has, and so what its next increment must hold. It
-//! keeps a hash of each node, but no value. The module does no I/O.
+//! Tracks which v2 keys and users a backup archive has, and so what its next *increment* (a file
+//! with their changes) must hold. `poller.rs` feeds it with the cluster's events (`replay`), or
+//! with a listing of all nodes (`compare`). The module does no I/O.
+//!
+//! A *node* is a v2 key or directory, and its `NodeName` is `(is_key, path)`. The tracker keeps a
+//! hash of each node, and values only for the pending changes.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
@@ -61,7 +65,7 @@ impl Tracker {
         self.is_due = true;
     }
 
-    /// Notes an increment that an earlier session has written.
+    /// Applies an increment that is already in the archive.
     pub fn note_increment(&mut self, increment: Increment) {
         increment.changes.into_iter().for_each(|change| self.apply(change));
         (self.index, self.users_version) = (increment.index, increment.users_version);
