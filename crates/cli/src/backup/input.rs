@@ -28,6 +28,7 @@ pub struct HighWaterMark {
 pub struct Input {
     pub name: PathBuf,
     pub file: File,
+    /// Whether the file has only key lines (`restore --lines`), without a header or checksums.
     pub are_lines: bool,
 }
 
@@ -98,6 +99,7 @@ pub(crate) fn reading_progress() -> ProgressBar {
     spinner("{spinner} reading, {elapsed}")
 }
 
+/// The error for a temporary file that cannot be written or read.
 pub(crate) fn unspooled(error: io::Error) -> ControlError {
     ControlError::NotNow(explain(error))
 }

@@ -1,5 +1,9 @@
-//! Decides from one member's status whether it has room for writes. The module does no I/O. In the
-//! retention mode `fit`, a member discards its oldest history to stay within its limits.
+//! Decides from one member's status whether it has room for the writes of a restore or a revert,
+//! whose size is a `Growth`. The module does no I/O.
+//!
+//! Each `Resource` (quota, memory or disk) holds *live* data, the current values, and *history*,
+//! their earlier versions. In the retention mode `fit`, a member discards its oldest history to
+//! stay within a limit. Only such a member reports a `LimitUsage::limit`.
 
 use health::capacity::{Resource, kept_bytes};
 use health::status::{LimitUsage, NodeStatus};
@@ -93,7 +97,7 @@ impl Member {
         // A member whose live data is already at the limit discards nothing, as that would not
         // help.
         limit.history_budget(usage.live_bytes)?;
-        // If the writes take it there, it discards all history on the way.
+        // If the writes take the live data to the limit, the member discards all history first.
         let live_bytes = usage.live_bytes.saturating_add_signed(change.live_bytes);
         let budget = limit.history_budget(live_bytes).unwrap_or(0);
         let history_bytes = usage.history_bytes.saturating_add_signed(change.history_bytes);

@@ -1,5 +1,9 @@
 //! Restores in batches, each of which costs a Raft cluster one log entry. `Loader::write` sends the
 //! users, the directories, the keys without a lease, and then the leases with their keys.
+//!
+//! The `Plan` is a summary of the backup, and the `Run` sends the batches and retries them. An
+//! `Entry::Node` is a v2 key, or a v2 directory if it has no value, and an `Entry::KeyValue` is a
+//! v3 key.
 
 use backup::{Batch, Entry, Item, Loaded};
 use kv::Key;
@@ -37,6 +41,7 @@ impl<'a> Loader<'a> {
             self.push(entry).await?;
         }
         self.flush().await?;
+        // Revision 0 means that there is no v3 data to restore.
         if plan.revision > 0 {
             self.push(Entry::Revision(plan.revision)).await?;
         }

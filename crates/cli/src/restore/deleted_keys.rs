@@ -1,6 +1,9 @@
 //! Saves the deleted v3 keys before a restore discards the history that has their only copy.
 //!
 //! A mistaken delete looks like an intended one, so every deleted key is saved with its last value.
+//! A watch replays the history in *fragments*, which may end inside a revision (`is_split`). The
+//! events go into a `Sorter`, which keeps each key's last state and drops version 0. The result is
+//! a local backup file (`saved_keys.rs`).
 
 use std::io;
 use std::path::Path;

@@ -6,8 +6,8 @@
 //! Every bootstrap generates a new cluster ID, so another history has the same ID only if data
 //! directories were rolled back. Comparing the revisions and keys detects that.
 //!
-//! Keys get new revisions in a history that stays. Those with a lease are then left out, because a
-//! lock's order is the order of its revisions.
+//! If the history is kept, the restored keys get new revisions. Keys with a lease are then left
+//! out, because etcd's locks are ordered by revision.
 
 use etcd_proto::KeyValue;
 
@@ -35,7 +35,8 @@ pub fn highest_seen(plan: &Plan, bump: Option<u64>) -> i64 {
     plan.revision.saturating_add_unsigned(bump.unwrap_or(0))
 }
 
-/// Whether the backup was taken from the cluster's history.
+/// Whether the backup was taken from the cluster's history. `history` has the cluster's current and
+/// oldest readable revisions, and `plan.saved_revision` is the backup's revision.
 pub async fn is_own(
     input: &mut Input,
     plan: &Plan,
@@ -63,7 +64,7 @@ pub async fn is_own(
 }
 
 /// Whether two states of a key cannot come from one history. Each is a revision and the key at that
-/// revision. `saved` must not be later than `found`.
+/// revision: `saved` in the backup, and `found` in the cluster. `saved` must not be later.
 pub fn contradicts(
     (saved_revision, saved): (i64, Option<&KeyValue>),
     (revision, found): (i64, Option<&KeyValue>),

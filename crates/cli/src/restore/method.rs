@@ -1,4 +1,9 @@
 //! Chooses how a backup is written, given the state of the cluster.
+//!
+//! A *hold* makes the cluster reject client requests until the restore ends. Its ID (`Ids`) is
+//! derived from the backup, so a rerun recognizes an interrupted restore. A *merge* (`--merge`) may
+//! write into a cluster that has keys. `History` says whether the cluster's v3 history stays, so
+//! that the restored keys get new revisions, or goes, so that they keep their own.
 
 use super::hold::{History, Ids, Status};
 use super::plan::Plan;
@@ -27,6 +32,8 @@ impl Method {
         !matches!(self, Method::Online | Method::OneByOne)
     }
 
+    /// Fails if the cluster's state does not allow this restore. `status` is `None` if the target
+    /// accepts no batches. `bump` is how many revisions may have followed the backup.
     pub(crate) async fn choose(
         target: &ClusterHandle,
         status: Option<&Status>,

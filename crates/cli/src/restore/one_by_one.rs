@@ -1,5 +1,8 @@
 //! Restores key by key through the v2 API, where batches are unavailable: on etcd, at feature level
-//! 1 (before a cluster upgrade), or without the admin role.
+//! 1 (a cluster whose upgrade is not finished), or without the admin role.
+//!
+//! A *misfit* is a key that the cluster can never accept, because it is too large or its path
+//! conflicts with another key or directory. It is reported and skipped.
 
 use std::cell::RefCell;
 use std::time::Duration;
@@ -20,6 +23,9 @@ const WRITERS: usize = 32;
 /// The maximum attempts for a key that clients keep changing between the read and the write.
 const MAX_ATTEMPTS: usize = 32;
 
+/// Writes the backup's v2 keys and directories. `merge` says what happens to an existing key;
+/// without it, such a key is an error. With `keeps_expiring`, existing keys are replaced unless
+/// they have a TTL, because they may be locks.
 pub async fn write(
     target: &ClusterHandle,
     input: &mut Input,
@@ -122,6 +128,7 @@ pub async fn is_empty(target: &ClusterHandle) -> Result<bool, ControlError> {
     let may_pass = |error: &OperatorError| {
         !matches!(error, OperatorError::Refused { status: 400..429 | 507, .. })
     };
+    // A listing with a limit is usually enough. If it has only directories, list everything.
     for path in [&format!("{all}&limit=1"), all] {
         let list = async |node: &Node| node.get(path, STALL_TIMEOUT).await;
         let answer = match target.ask_any(START_TIMEOUT, may_pass, list).await {

@@ -1,5 +1,8 @@
 //! The `Plan` of a restore: a summary of the backup (key counts, directories, leases and users),
 //! which is then reduced to the data that the target can store.
+//!
+//! In a backup, an `Entry::Node` is a v2 key, or a v2 directory if it has no value, and an
+//! `Entry::KeyValue` is a v3 key.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -47,9 +50,13 @@ pub struct Plan {
     /// The number of v2 and Redis keys.
     pub v2_keys: u64,
     leased_keys: u64,
+    /// The number of v2 keys and directories that have a TTL.
     expiring: u64,
+    /// The number of TTLs above `MAX_TTL`.
     overlong: u64,
+    /// The number of v2 values that are not UTF-8.
     binary: u64,
+    /// The number of v2 entries that may have been saved with U+FFFD in place of invalid UTF-8.
     lossy: u64,
 }
 

@@ -8,6 +8,9 @@
 //! either stays, and the restored keys get new revisions, or it goes, and they keep their own
 //! (`History`). The `Extent` says how much of it fits alongside them. A `revision` of 0 in the plan
 //! means that the backup has no v3 data.
+//!
+//! A restore also raises the v2 index and the v3 revision to *floors* above all that clients may
+//! have seen, so that no fencing token is used twice. The `Bump` says by how much.
 
 use std::path::Path;
 

@@ -27,7 +27,8 @@ pub struct RevertSource {
     name: String,
     cluster_id: u64,
     revision: i64,
-    /// The files of this name that come from another history, whose only copy they may be.
+    /// The files of this name that come from another history. They may be the only copy of its
+    /// keys, so they are neither overwritten (`save` appends `+` to its name) nor removed.
     foreign: RefCell<Vec<PathBuf>>,
 }
 
@@ -76,6 +77,8 @@ impl RevertSource {
         Ok(own)
     }
 
+    /// Returns why the file cannot come from this cluster's history, if so. `present` is the
+    /// cluster's current revision.
     async fn objection(
         &self,
         path: &Path,
@@ -84,6 +87,7 @@ impl RevertSource {
         present: i64,
     ) -> Result<Option<String>, ControlError> {
         let mut input = Input::open(path, false)?;
+        // The header's index field has the cluster's revision at the time of the earlier revert.
         let reached = input.entries()?.into_origin().highest_index;
         if present.unsigned_abs() < reached {
             return Ok(Some(format!(

@@ -71,6 +71,7 @@ impl Run {
         let mut mark = self.mark;
         // An attempt fails only if another process has changed the mark meanwhile.
         for _ in 0..3 {
+            // Take over with a new run, and finish that. `target()` is the mark after a step.
             let run = self.make(RestoreStep::supersede(mark)).await?;
             let finish = RestoreStep::Finish { run };
             if run == RestoreStep::supersede(mark).target() {
@@ -86,6 +87,7 @@ impl Run {
     }
 
     /// Sends a batch to the nodes in turn, until one takes it or there is no progress for too long.
+    /// With `keep`, existing keys are not overwritten.
     pub(crate) async fn load(&mut self, keep: bool, lines: Bytes) -> Result<Value, ControlError> {
         let (target, mut is_unknown) = (self.target.clone(), false);
         let send = async |node: &Node| {
@@ -94,6 +96,7 @@ impl Run {
                     return Ok(Err(error));
                 }
                 is_unknown = false;
+                // If this node failed while the mark was being changed, do not send it the batch.
                 if target.nodes()[target.current()].url() != node.url() {
                     return Err(node.silent("it has stopped responding"));
                 }

@@ -1,4 +1,5 @@
-//! How a restore treats existing keys and failed writes.
+//! Helpers that all methods of `gryadkactl restore` share: the `Merge` mode for existing keys,
+//! connections and retries, and the count of written and skipped keys.
 
 use std::cell::Cell;
 use std::str::FromStr;
