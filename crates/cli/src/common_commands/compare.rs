@@ -1,4 +1,9 @@
-//! `compare`: opens two clusters or files, chooses their revisions, and prints what differs.
+//! `gryadkactl compare`: opens two clusters or files (backups or etcd snapshots), chooses their
+//! revisions, and prints what differs. The `comparison` crate finds the differences, between two
+//! `Side`s that are called A and B in messages.
+//!
+//! The v2 keys are a separate keyspace, and are compared first. Keys that do not arrive in order
+//! pass through a `Sorter`, an external sort.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -131,7 +136,8 @@ async fn has_v2_keys(
     timeout: Duration,
     prefix: &[u8],
 ) -> Result<Option<bool>, Error> {
-    // This user may read the longer prefix too, and the member has little to count there.
+    // The usage response has the flag. A longer prefix needs no further permission, and leaves the
+    // member few keys to count.
     let request = UsageRequest { prefix: [prefix, b"\0"].concat().into() };
     let mut server = Server::connect(url, security, timeout).await?;
     match server.read(async |client| client.call(request.clone()).await).await {
@@ -195,6 +201,7 @@ async fn open_member(
     let side = Side::live(server, prefix_range(prefix), revision).await;
     let lacks_v3 =
         matches!(&side, Err(Error::Call { status, .. }) if status.code() == Code::Unimplemented);
+    // CASPaxos has no v3 keyspace, so it counts as an empty one, which is at revision 1.
     if lacks_v3 && version(url, security, timeout).await["protocol"] == "caspaxos" {
         let (Parts { leases, auth, .. }, keys) = (Parts::default(), Box::new(std::iter::empty()));
         return Ok(Side::saved(Saved { name: url.into(), keys, leases, auth }, 1, 1));

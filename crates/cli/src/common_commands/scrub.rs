@@ -1,4 +1,8 @@
 //! `gryadkactl scrub`: every node verifies its stored data, and Raft members compare their states.
+//!
+//! It runs in two phases, and polls each node for their results. The nodes first verify their
+//! stores. If all are intact, the Raft leader starts a comparison at one log index (`comparesAt`).
+//! A result of `Ok(None)` is a CASPaxos node without a store of its own.
 
 use std::time::{Duration, Instant};
 
@@ -24,8 +28,8 @@ const COMPARE_TIMEOUT: Duration = Duration::from_secs(30);
 pub async fn scrub(cluster: &ClusterHandle) -> Result<(), ControlError> {
     let (cluster, skipped) = &cluster.with_all_members().await;
     let nodes = cluster.nodes();
-    // A node closes the connection after a body that it does not read. Behind a load balancer, the
-    // next connection would lead to another node.
+    // Send an empty body, because a node closes the connection after a body that it does not read.
+    // Behind a load balancer, the next connection would lead to another node.
     let started = cluster.ask_all(async |node| node.post_text(PATH, "", CALL_TIMEOUT).await).await;
     let scrubs = nodes.iter().zip(started).map(async |(node, started)| match started {
         Ok(_) => wait(node, None, Duration::ZERO).await.map(Some),

@@ -1,4 +1,6 @@
-//! The key commands without `v3` in front. They use v3 keys where the v2 API is off.
+//! The key commands that name no keyspace, such as `gryadkactl get`, unlike `gryadkactl v3 get`. v2
+//! and v3 keys are separate. These commands use the v2 keys if the nodes serve the v2 API, and the
+//! v3 keys otherwise. A v3 revision of 0 means the current one.
 
 use std::time::Duration;
 
@@ -12,7 +14,8 @@ use crate::gryadka_commands::v2_keys::watch::show_changes;
 use crate::gryadka_commands::v2_keys::{KeyCommand, Keys, needs_v3};
 use crate::output::format::KeyFormat;
 
-/// Whether the nodes serve v2 keys. They must agree, or else the node would decide the keyspace.
+/// Whether the nodes serve v2 keys. Fails if they disagree, because a command's keyspace would then
+/// depend on the node that it reaches.
 pub async fn serves_v2(cluster: &ClusterHandle) -> Result<bool, KeyError> {
     let states = v2_states(cluster).await?;
     let node = |is_on| states.iter().position(|it| *it == Some(is_on));

@@ -1,4 +1,8 @@
 //! `gryadkactl du`: the space that each child of a prefix takes, in every keyspace.
+//!
+//! The keyspaces are etcd's v2 and v3. A member adds up its v3 keys itself, both their current
+//! values (*live*) and their earlier versions (*history*). The v2 keys have no history, and are
+//! listed and added up here.
 
 use std::cmp::Reverse;
 
@@ -42,7 +46,8 @@ async fn read_v3(cluster: &ClusterHandle, prefix: &Bytes) -> Result<UsageRespons
     }))
 }
 
-/// Adds up the names and values of the v2 keys.
+/// Adds up the names and values of the v2 keys. `has_keys` is whether the server stores any, if it
+/// has reported that.
 async fn read_v2(
     cluster: &ClusterHandle,
     prefix: &[u8],
@@ -58,6 +63,7 @@ async fn read_v2(
         Ok(())
     };
     let connection = cluster.connect(0, cluster.timeouts().request);
+    // The server is gryadka (`true`), because `read_v3` has rejected etcd.
     scan_prefix(connection, true, has_keys, &prefix, &mut add).await.map_err(KeyError::Failed)?;
     Ok(with_full_names(tally.finish(0), &prefix))
 }
@@ -121,8 +127,8 @@ fn to_json(usage: &Usage) -> Value {
     })
 }
 
-/// Describes the largest v3 prefix, if there is one. One such as `/registry/` says little, so
-/// this goes down another level if a prefix there has most of all space.
+/// Describes the largest v3 prefix, if there is one. A top-level prefix such as `/registry/` says
+/// little, so its largest child is chosen instead if that has over half of all the space.
 pub(crate) async fn largest(cluster: &ClusterHandle) -> Result<Option<String>, KeyError> {
     let all = read_v3(cluster, &Bytes::new()).await?;
     let Some(mut largest) = all.children.into_iter().next() else { return Ok(None) };

@@ -1,4 +1,7 @@
 //! `gryadkactl export-etcd`: saves the v3 data of a Raft cluster as a snapshot for etcd.
+//!
+//! A member builds the snapshot, and sends one line of JSON (`SnapshotMetadata`) before it. The
+//! file replaces `path` only once its size and hash have been verified.
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Write};
@@ -58,6 +61,7 @@ async fn download(
     file: &mut Replacement,
 ) -> io::Result<Result<SnapshotMetadata, OperatorError>> {
     let (mut line, mut first_line, mut written) = (Vec::new(), None, Ok(()));
+    // Set if the response does not start with the line of metadata.
     let mut is_foreign = false;
     let take = |mut bytes: &[u8]| {
         if first_line.is_none() {

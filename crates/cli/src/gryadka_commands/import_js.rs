@@ -62,11 +62,14 @@ impl Skipped {
 #[derive(Default)]
 struct Tally {
     imported: usize,
+    /// The keys that already had the source's value.
     there: usize,
     skipped: usize,
+    /// The skipped keys whose data the cluster lacks.
     lost: usize,
 }
 
+/// Each key of the source, with the value to import or the reason to skip it.
 type Found = BTreeMap<Vec<u8>, Result<String, Skipped>>;
 
 impl Import {
@@ -80,6 +83,7 @@ impl Import {
         let found = tokio::task::spawn_blocking(move || self.read());
         let found = found.await.expect("reading does not panic")?;
         let mut nodes = cluster.connect(0, timeout).with_pin(cluster.pin());
+        // Create the keys in restore batches if this user may send those, and otherwise one by one.
         let run = if is_dry { None } else { MissingKeys::start(cluster).await? };
         let created = match run {
             Some(run) => Some(create_missing(run, &mut nodes, &found).await?),

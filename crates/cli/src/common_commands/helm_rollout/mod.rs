@@ -203,6 +203,7 @@ fn scale(wanted: &DesiredState, facts: &Facts) -> Option<Step> {
     }
 }
 
+/// Replaces an outdated pod that does not run, or adds a wanted pod to the clients' Service.
 fn mend_pods(wanted: &DesiredState, facts: &Facts) -> Option<Step> {
     (0..facts.replicas).find_map(|n| match facts.pod(n) {
         Pod { exists: false, .. } => None,
@@ -235,7 +236,8 @@ fn confirm_users(wanted: &DesiredState, tried: &AttemptedSteps) -> Option<Step> 
     pending.filter(|_| wanted.kind.has_users && !wanted.kind.is_raft)
 }
 
-/// Finishes an earlier hook's membership change, or undoes it if the member is no longer wanted.
+/// Finishes what an earlier hook has left: removes a half-added or half-removed member that is not
+/// wanted, or runs a pending rescan.
 fn finish_removal(wanted: &DesiredState, Facts { members, .. }: &Facts) -> Option<Step> {
     let needs_rescan = members.needs_rescan && members.unsettled.is_empty();
     let unwanted = members.unsettled.range(wanted.replicas..).next();

@@ -1,9 +1,12 @@
-//! The guard: a process between `gryadkactl` and the command that enforces the lease.
+//! The *guard*: a helper process of `gryadkactl lock`, which stops the user's command when the
+//! lock's lease runs out. `Guard` is the handle in `gryadkactl`, and `run` is the process itself.
+//! It starts the command through the *launcher*, a child that waits for a go-ahead and then
+//! `exec`s.
 //!
-//! It receives deadlines through a pipe and stops all its descendants when one passes or the
+//! The guard receives deadlines through a pipe and stops all its descendants when one passes or the
 //! pipe closes, so it also works if `gryadkactl` is killed or frozen. The command stays in the
-//! caller's process group, where it can use the terminal. The guard leaves that group, so
-//! signals for the whole job miss it.
+//! caller's process group, where it can use the terminal. The guard leaves that group, so signals
+//! for the whole job miss it.
 
 use std::ffi::{OsStr, OsString};
 use std::io::{self, PipeReader, PipeWriter, Write};
@@ -57,6 +60,7 @@ fn since_boot() -> Duration {
                 .map(read);
         // Retry if the readings were interrupted, because the pause would look like a suspend.
         if after - before < Duration::from_millis(1) {
+            // `boot - before` is the time spent suspended, which the raw clock lacks.
             return (raw + boot).saturating_sub(before);
         }
     }
@@ -66,6 +70,7 @@ fn since_boot() -> Duration {
 pub struct Guard {
     child: Child,
     pipe: Option<PipeWriter>,
+    /// Kept open, because the guard opens the pipe through this descriptor's path in `/proc`.
     _reader: PipeReader,
 }
 
@@ -129,6 +134,7 @@ impl Guard {
         {
             return Ok(exit);
         }
+        // The guard was killed, so this process has adopted the command and must stop it.
         while reap(|_, _| {}) {
             signal_descendants(Signal::KILL);
             sleep(KILL_INTERVAL).await;

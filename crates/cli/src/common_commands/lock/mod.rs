@@ -158,6 +158,7 @@ async fn acquire(
     key: &str,
     wait: Option<Duration>,
 ) -> Result<Lease, KeyError> {
+    // The first attempt does not wait, and is not limited by `wait`.
     if let Some(lease) = lock.acquire(false).await? {
         return Ok(lease);
     }

@@ -1,9 +1,10 @@
-//! The lock of one name, which has a key in each keyspace that the contender can use.
+//! The lock that `gryadkactl lock` and `elect` take for one name. A cluster may serve two separate
+//! keyspaces, etcd's v2 and v3, so a contender takes a lock in each one that it can use.
 //!
-//! The v3 lock comes first. Every Raft member serves it, so it excludes the contenders that find v2
-//! off, and etcd's clients. The v2 lock excludes the clients that know only v2, and supplies the
-//! fencing token. A contender never waits for one lock while it holds the other, so it cannot
-//! deadlock with a script that nests them in either order.
+//! The v3 lock comes first. Every Raft member serves it, so it excludes etcd's clients, and
+//! contenders whose nodes have the v2 API off. The v2 lock excludes the clients that know only v2,
+//! and supplies the fencing token. A contender never waits for one lock while it holds the other,
+//! so it cannot deadlock with a script that nests them in either order.
 
 use std::mem::take;
 
@@ -20,7 +21,8 @@ use crate::gryadka_commands::v2_keys::Keys;
 use crate::gryadka_commands::v2_keys::watch::tolerate_outage;
 use crate::output::format::KeyFormat;
 
-/// One contender. It has at least one of the two locks, and drops one that its user is denied.
+/// One contender. It has at least one of the two locks, and omits a lock that its user may not
+/// take.
 pub(super) struct NamedLock<'a> {
     v3: Option<V3Lock<'a>>,
     v2: Option<Lock>,
@@ -70,6 +72,7 @@ impl<'a> NamedLock<'a> {
             };
             if let Some(v3) = &mut self.v3 {
                 if failure.as_ref().is_some_and(is_denied_v2) {
+                    // Queue again for a plain v3 lock, as etcd's clients take it.
                     (self.v2, v3.queue) = (None, Queue::AllKeys);
                     v3.leave().await;
                     continue;

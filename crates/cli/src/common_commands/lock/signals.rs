@@ -1,7 +1,9 @@
-//! Receives signals without changing their dispositions, which the command inherits.
+//! Receives signals for `gryadkactl lock`, which forwards them to the command that it runs. Their
+//! dispositions stay unchanged, because the command inherits them.
 //!
-//! The signals are blocked and read from a descriptor. The helper processes inherit the blocked
-//! signals, so none of them can die of one by accident, not even while it starts.
+//! The signals are blocked and read from a descriptor. The helper processes that supervise the
+//! command inherit the blocked signals, so none of them can die of one by accident, not even while
+//! it starts.
 
 use std::os::fd::AsFd;
 use std::os::unix::process::CommandExt;
@@ -41,6 +43,7 @@ pub struct Signals {
     pub blocked_here: Vec<Signal>,
     /// The signals that were read from `queue`, but not yet returned to the caller.
     pending: SigSet,
+    /// All signals that have ever been read from `queue`.
     received: SigSet,
 }
 

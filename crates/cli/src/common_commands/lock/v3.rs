@@ -3,6 +3,10 @@
 //! Each contender creates the key `NAME/LEASE` with a lease of its own, and the oldest key holds
 //! the lock. Its creation revision is the fencing token. The contender chooses the lease's ID, so
 //! every request is safe to repeat at another node.
+//!
+//! A contender may also take a lock of the same name in the v2 keyspace (`named.rs`). It then uses
+//! `Queue::Contenders`, in which only keys of the form `NAME/LEASE` block it. With
+//! `Queue::AllKeys`, any older key under `NAME/` does, as in etcd.
 
 use std::cell::Cell;
 use std::ops::Range;
@@ -35,8 +39,8 @@ use crate::output::{is_output_closed, say};
 /// An observer reads again after this long, in case its node has hung.
 const OBSERVER_INTERVAL: Duration = Duration::from_secs(5);
 const RETRY_AFTER: Duration = Duration::from_millis(100);
-/// The lease IDs of contenders that also take the v2 lock. An observer shows that lock instead,
-/// because it has the token.
+/// The lease IDs of contenders that also take the v2 lock. They start with "v2l" in ASCII. An
+/// observer shows the v2 lock instead of their keys, because that lock supplies the token.
 const ALSO_V2: Range<i64> = 0x7632_6c00_0000_0000..0x7632_6d00_0000_0000;
 /// How many keys one request reads while it looks for a contender among other keys.
 const PAGE_KEYS: i64 = 200;
@@ -121,7 +125,7 @@ pub(crate) struct V3Lock<'a> {
     nodes: Nodes,
     claim: Claim,
     pub(crate) lease_keeper: LeaseKeeper,
-    /// A change applies once the contender has left the queue.
+    /// Which keys block the contender. A change applies once the contender has left the queue.
     pub(crate) queue: Queue,
     /// Whether an attempt has failed because the user may not use the lock's keys.
     pub(crate) is_denied: bool,
@@ -203,6 +207,7 @@ impl<'a> V3Lock<'a> {
             match self.advance().await {
                 Ok(QueueState::Holds(lease)) => return Ok(lease),
                 Ok(QueueState::Waits(key, revision)) => {
+                    // Wake up in time for `advance` to renew the waiting contender's lease.
                     let longest = self.contender.ttl / 5;
                     await_change(&mut self.nodes, (key, Bytes::new()), revision, longest).await;
                 }

@@ -1,4 +1,8 @@
 //! Lists the clients of all members by the load that they cause, and closes a client's connections.
+//!
+//! Each member reports its own clients as JSON. `merge_clients` adds up the reports by user and
+//! address, and sorts the heaviest client first. Its `omitted` counts the clients that the members
+//! left out.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

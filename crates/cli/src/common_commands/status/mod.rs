@@ -96,7 +96,8 @@ async fn show(
         let is_settling = settling_polls < SETTLING_POLLS && summary::has_problems(&statuses);
         settling_polls += u32::from(waits_for.is_empty() && is_settling);
         // With one node and no `--wait`, this is a health check, which ignores repairs and
-        // corruption. A failed check may get a node stopped that still serves and the quorum needs.
+        // corruption. A failure could get the node stopped while it still serves and the quorum
+        // needs it.
         let is_health_check = statuses.len() == 1 && within.is_zero();
         let mut checked = statuses.iter().filter(|_| !is_health_check);
         let is_repairing = checked.clone().any(|it| it.status.repair.is_in_progress);

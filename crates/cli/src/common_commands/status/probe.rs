@@ -1,4 +1,10 @@
-//! Asks one node for its status, version and health, and builds its `Report`.
+//! Asks one node for its status, version and health, and builds its `Report` for `gryadkactl
+//! status`. The node may be gryadka or etcd, and any of the requests may fail, so the report has
+//! whatever could be learned.
+//!
+//! *The probe* is `/health`, which passes if clients can read and write through the node. `/readyz`
+//! does not require writes. An error is `Silent` if no usable response came, and `Refused` if the
+//! node rejected the request.
 
 use std::time::Duration;
 
@@ -30,7 +36,8 @@ pub(super) async fn status_of(node: &Deployment, timeout: Duration) -> Report {
     complete(known, &client, timeout, status).await
 }
 
-/// Collects the report of a client address. Unless the user named the node, its own name is shown.
+/// Collects the report of a client address. If `given_name` is only that address, the node's own
+/// name is shown instead.
 pub(super) async fn status_at(given_name: &str, url: &str, timeout: Duration) -> Report {
     let name = if url.ends_with(&format!("//{given_name}")) { "" } else { given_name };
     let known = Report { node: name.into(), client: Some(url.into()), ..Report::default() };
@@ -91,6 +98,7 @@ async fn complete(
         None if !version.is_null() => etcd_id(client, timeout).await,
         _ => read(&version["clusterId"]),
     };
+    // The probe can pass and still report that the node's own store does not count towards quorums.
     let store_problem = health.as_ref().ok().and_then(|it| read::<Option<String>>(&it["store"]));
     let has_store_problem = store_problem.is_some();
     let reason = store_problem.or(health.as_ref().err().map(ToString::to_string));

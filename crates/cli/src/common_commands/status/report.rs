@@ -12,22 +12,26 @@ pub(crate) struct Report {
     pub node: String,
     /// The URL of the client listener.
     pub client: Option<String>,
-    /// What the cluster file says, if the node is from one.
+    /// What the cluster file says about the node, if the command was given such a file.
     pub deployed: Option<Deployed>,
     pub pid: Option<u64>,
     /// Whether the node is ready; `None` if it serves no clients.
     pub ready: Option<bool>,
+    /// Why the node is not ready.
     pub reason: Option<String>,
+    /// Whether the node serves clients, but its own store does not count towards quorums.
     pub has_store_problem: bool,
     /// The injected faults, as the health probe describes them; null if there are none.
     pub chaos: Value,
     pub protocol: Option<String>,
     pub cluster_id: Option<String>,
     pub release: Option<String>,
+    /// The ID of the node's CASPaxos acceptor, if that is not in the active configuration.
     pub unused_acceptor: Option<String>,
     /// While space is short, one report describes the cluster's largest prefix.
     pub largest_prefix: Option<String>,
     pub alarms: Alarms,
+    /// The node's other problems and warnings, a line for each.
     pub troubles: Vec<String>,
     /// Whether the node has sent its `status`.
     pub has_status: bool,

@@ -1,4 +1,8 @@
 //! Builds the cluster-wide lines below the `status` table: quorum, failed members, space, v3 data.
+//!
+//! The input is one `Report` per queried *node*. Each node also reports its *view* (`Redundancy`):
+//! which *members*, Raft replicas or CASPaxos acceptors, serve. Views can differ, so `cluster_view`
+//! picks one. Start at `lines`.
 
 use config::Deployment;
 use health::slow_parts;
@@ -43,6 +47,7 @@ pub fn lines(statuses: &[Report]) -> Vec<String> {
     first.chain(redundancy(statuses).unwrap_or_default()).chain(v3(statuses)).collect()
 }
 
+/// Whether the node is unresponsive: it has not even reported its protocol.
 fn is_dead(status: &Report) -> bool {
     status.ready == Some(false) && status.protocol.is_none()
 }
@@ -52,6 +57,7 @@ pub fn counts_dead_node(statuses: &[Report]) -> bool {
     let Some(Redundancy { members, .. }) = cluster_view(statuses) else { return false };
     let live = statuses.iter().filter(|status| !is_dead(status)).count();
     let missed = problems(statuses).len();
+    // The view has fewer failures than there are dead nodes, and more serving than live nodes.
     missed < statuses.len() - live && live < members.len() - missed
 }
 
@@ -202,6 +208,7 @@ fn reports_no_quorum(statuses: &[Report], id: &str) -> bool {
 fn cluster_view(statuses: &[Report]) -> Option<&Redundancy> {
     let views = statuses.iter().flat_map(|it| &it.status.redundancy);
     let rated = views.filter_map(|view| Some((view.fault_tolerance?, view)));
+    // Among views with a quorum, the lowest fault tolerance wins; among the others, the highest.
     let rank = |&(spare, view): &(i64, &Redundancy)| match view.lacks_quorum() {
         false => (false, spare),
         true => (true, spare.saturating_neg()),

@@ -33,8 +33,8 @@ struct NodeMetrics {
     quorum_round_trip: Option<f64>,
 }
 
-/// Prints a line for each node at the interval `every`, `count` times or forever. All nodes'
-/// metrics come from one of these admin listeners.
+/// Prints a line for each node at the interval `every`, `count` times or forever. One of the admin
+/// listeners in `admins` collects the metrics of all nodes.
 pub async fn show_top_of(
     admins: &ClusterHandle,
     every: Duration,
@@ -103,6 +103,7 @@ async fn show(
     failures(&before).require_none()
 }
 
+/// One sample of the cluster: each node's metrics or error, by the node's name.
 type Poll = BTreeMap<String, Result<NodeMetrics, String>>;
 
 fn failures(poll: &Poll) -> Skipped {
@@ -111,6 +112,7 @@ fn failures(poll: &Poll) -> Skipped {
     Skipped(failed.collect())
 }
 
+/// Reads each node's own metrics. Fails only if no node responds.
 async fn ask_each(cluster: &ClusterHandle, skipped: Skipped) -> Result<Poll, ControlError> {
     let timeout = cluster.timeouts().dial;
     let each = cluster.ask_all(async |node| Metrics::read(node, timeout).await).await;

@@ -1,4 +1,6 @@
-//! The key commands. Revision 0 means the current one.
+//! `V3Keys`: the `gryadkactl v3` commands, which work on the keys of etcd's v3 API. `Nodes` handles
+//! the failover: it retries reads, and sends each write once. Revision 0 means the current one, and
+//! a `When` is a revision, a time, or the present.
 
 use std::path::Path;
 use std::time::Duration;

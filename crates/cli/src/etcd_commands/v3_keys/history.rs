@@ -1,9 +1,11 @@
 //! `gryadkactl v3 history`: the past changes of keys, with their times.
 //!
-//! It reads an archive's segments (`of_archive`), or watches a cluster from a past revision
-//! (`of_cluster`). A watch has no end, so the list ends once an event or a progress notification
-//! reaches the last wanted revision. etcd's notifications may be premature, so there the watch
-//! covers all keys if the user may read them: every revision then has an event.
+//! It reads the *segments* (files of changes) that `gryadkactl backup --follow` has written to an
+//! archive (`of_archive`), or watches a cluster from a past revision (`of_cluster`).
+//!
+//! A watch has no end, so the list ends once an event or a progress notification reaches the last
+//! wanted revision. etcd's notifications may be premature, so on etcd the watch covers all keys if
+//! the user may read them: every revision then has an event.
 
 use std::path::Path;
 use std::time::Duration;
@@ -160,6 +162,8 @@ impl HistoryQuery {
             None => 0,
             Some(When::Current) => current + 1,
             Some(When::Revision(revision)) => revision,
+            // Start after the revision that was current just before `time`. If `time` precedes all
+            // stored times, start at the beginning.
             Some(When::Time(time)) => match times::find(nodes, &key, Time(time.0 - 1)).await? {
                 Ok(revision) => {
                     Time(time.0 - 1).report(revision);

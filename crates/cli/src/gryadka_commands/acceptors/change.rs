@@ -197,6 +197,7 @@ impl AcceptorControl {
     }
 
     /// Installs new acceptor lists at one proposer, and waits until all responding ones have them.
+    /// `is_rescanned` tells the proposer that every key has been rewritten under `lists`.
     pub(crate) async fn install(
         &self,
         proposer: &ProposerAt,
@@ -219,7 +220,8 @@ impl AcceptorControl {
             "prepare": quorum(&step.prepare),
             "accept": quorum(&step.accept),
             "rescanned": is_rescanned,
-            // An operator's step overrides a repair, unless it only records a rescan.
+            // An operator's step gives up any acceptor under repair, unless it only records a
+            // rescan.
             "endsRepair": !is_rescanned,
         });
         let answer = proposer.admin.post("/configuration", &body, Self::STEP_TIMEOUT).await;

@@ -1,4 +1,7 @@
 //! Reads each CASPaxos proposer's active configuration: its prepare and accept lists of acceptors.
+//!
+//! The `gryadkactl acceptors` commands derive each change from such a `Survey`. A configuration's
+//! *epoch* is its version number, which the admin API calls `configVersion`.
 
 use std::time::{Duration, Instant};
 

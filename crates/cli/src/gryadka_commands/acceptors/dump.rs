@@ -1,4 +1,13 @@
-//! Shows every proposer's configuration and every acceptor's status.
+//! Shows every CASPaxos proposer's configuration and every acceptor's status, for `gryadkactl
+//! acceptors`. A configuration has a version (*epoch*) and two lists of acceptors, one for prepare
+//! requests and one for accept requests. An acceptor's status is read through a proposer, and has
+//! these flags:
+//!
+//! - `isMember`: its store belongs to this cluster.
+//! - `isConfirmed`: its store is known not to be a stale copy, so it serves.
+//! - `unknownPlace`: the proposer has not asked it, because it contacts only addresses that it
+//!   knows.
+//! - `lostMemory`: it is in the configuration, but has lost its data or has another cluster's.
 
 use std::collections::BTreeSet;
 

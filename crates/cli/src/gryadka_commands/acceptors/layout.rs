@@ -1,4 +1,6 @@
-//! The addresses of the acceptors and proposers, from the cluster file.
+//! The addresses that the `gryadkactl acceptors` commands need to reconfigure a CASPaxos cluster.
+//! They come from the *cluster file*, which describes all nodes of a deployment. An acceptor runs
+//! in a node or in a Redis server, and a proposer is reached at its node's admin listener.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

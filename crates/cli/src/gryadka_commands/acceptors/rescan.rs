@@ -1,6 +1,9 @@
 //! Runs a *rescan* of a CASPaxos cluster: a proposer rewrites every key, page by page, under the
 //! active configuration. Every value is then on a quorum of the current acceptors, so that a later
 //! change of acceptors cannot lose it.
+//!
+//! `Lists` is that configuration, and its *epoch* is its version. A `Survey` asks every proposer
+//! for its configuration.
 
 use std::time::{Duration, Instant};
 
@@ -21,6 +24,7 @@ use crate::output::say;
 struct Page {
     rescanned: u64,
     config_version: u64,
+    /// The key after which the next page starts; `None` after the last page.
     after: Option<String>,
 }
 

@@ -1,4 +1,7 @@
-//! Single configuration steps, as in Gryadka JS. Each changes one acceptor in one list.
+//! Single changes of a CASPaxos configuration, as in Gryadka JS, the upstream JavaScript project. A
+//! configuration (`Lists`) has one list of acceptors for prepare requests and one for accept
+//! requests, each with its quorum size. A step changes one acceptor in one list. This module only
+//! computes and describes the new lists; `change.rs` installs them.
 
 use caspaxos::{AcceptorId, Quorum};
 
@@ -46,6 +49,7 @@ pub fn describe(lists: &Lists, step: &NextLists) -> String {
     let parts =
         [("accept", &lists.accept, &step.accept), ("prepare", &lists.prepare, &step.prepare)];
     let parts = parts.iter().filter_map(|(name, old, new)| describe_list(name, old, new));
+    // An acceptor under repair may be in neither list. A step that does not add it removes it.
     let abandoned =
         lists.repairing.iter().filter(|id| !lists.has(id) && !step.accept.acceptors.contains(id));
     let abandoned = abandoned.map(|id| format!("{id} is removed, and will not be repaired"));

@@ -1,4 +1,7 @@
-//! Lists and deletes directories page by page. The timeout applies to each step.
+//! Lists and deletes v2 directories page by page, for `gryadkactl ls` and `del --recursive`. The
+//! timeout applies to each request, not to the whole command. A recursive delete is not atomic: it
+//! deletes the keys one by one, and then the empty directories. Names that start with `_` are
+//! *hidden*.
 
 use std::cell::{Cell, OnceCell, RefCell};
 
@@ -165,6 +168,7 @@ impl Keys {
         self.connection.set_deadline(self.deadline);
     }
 
+    /// Creates a client with a connection of its own.
     fn fork(&self) -> Keys {
         Keys::of(&self.cluster, self.format)
     }

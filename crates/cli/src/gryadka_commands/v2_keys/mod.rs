@@ -24,7 +24,7 @@ pub(crate) fn needs_v3<T>(command: &str) -> Result<T, KeyError> {
     )))
 }
 
-/// A key command without `v3` in front.
+/// A key command that names no keyspace, such as `gryadkactl get`, unlike `gryadkactl v3 get`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum KeyCommand {
     /// Prints the value of a key.

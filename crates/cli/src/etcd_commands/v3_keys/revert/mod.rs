@@ -3,6 +3,10 @@
 //! It first compares the past keys with the present ones and saves the steps in a temporary file.
 //! So bad input fails before any write, and a compaction cannot stop the writes halfway.
 //! Keys from the history are also saved in a durable file, so an interrupted revert can finish.
+//!
+//! Start at `Revert::run`. `past` reads the past keys, `steps` plans the writes (*steps*), and
+//! `writing` sends them. A user's *share* is the part of the cluster's quota that the user may
+//! fill.
 
 mod past;
 mod source;
@@ -41,8 +45,8 @@ pub struct Revert {
     pub to: Option<When>,
     /// The source of the past keys, instead of the cluster's history.
     pub from: Option<PathBuf>,
-    /// Keys that were written or deleted after this revision are left alone. With 0, all existing
-    /// keys are, and no deleted ones.
+    /// Keys that were written or deleted after this revision are left alone. With 0
+    /// (`--deleted-only`), every existing key is left alone, and only deleted keys come back.
     pub keeps_after: Option<i64>,
     pub ignores_limits: bool,
     /// Whether the keys of a store that requires logins may go into a cluster that does not.
@@ -91,6 +95,8 @@ impl Revert {
                 "reverting to revision {past}; to undo this, revert to revision {present}"
             ));
             let written = writing::write(nodes, steps, counts.total()).await;
+            // `Unexpected` means that the revert has finished, but skipped keys that clients
+            // changed meanwhile. After any other error, the saved keys stay for a rerun.
             if matches!(written, Ok(()) | Err(KeyError::Unexpected(_))) {
                 source.release();
             }

@@ -1,5 +1,9 @@
-//! Reads the past keys: from the history, from a file, or from the copy that an interrupted revert
-//! has saved.
+//! Reads the past keys to which `gryadkactl v3 revert` goes back: from the cluster's history, from
+//! a file or archive (`--from`), or from the copy that an interrupted revert has saved.
+//!
+//! `RevertSource` is the file of that copy, which lets a rerun finish after the revision has been
+//! compacted. A compacted revision is reported as `KeyError::Arguments`, so that error leads to the
+//! search for a copy. A `Spool` is a temporary file of keys.
 
 use std::path::{Path, PathBuf};
 

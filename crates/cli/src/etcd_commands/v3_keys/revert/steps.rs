@@ -1,4 +1,7 @@
-//! Compares the present keys with the past ones, and plans the writes (*steps*) of a revert.
+//! Plans the writes (*steps*) of `gryadkactl v3 revert`, which puts keys back as they were. `Plan`
+//! merges two streams in key order, the past keys and the present ones, so neither must fit in
+//! memory. With `keeps_after`, keys that were written or deleted after that revision are left
+//! alone.
 
 use std::io;
 use std::iter::Peekable;
@@ -63,8 +66,9 @@ fn decide(
 pub struct Plan {
     past: Peekable<Keys>,
     keeps_after: Option<i64>,
-    /// The keys that existed at the revision `keeps_after`, if they are known. One that is missing
-    /// now was deleted later.
+    /// The keys that existed at the revision `keeps_after`; empty if no deletion is to be kept.
+    /// Such a key that is missing now was deleted later, and stays deleted. `None` if they are
+    /// unknown, so that no deleted key comes back.
     kept: Option<Peekable<Keys>>,
     /// The planned writes. To sort them, each key is prefixed with its past create revision, or
     /// with 0 for a deletion.
@@ -140,6 +144,7 @@ impl Plan {
         let past = past.unwrap_or(KeyValue { key, ..KeyValue::default() });
         say(&format!("{verb}\t{}", text(&past.key)));
         let key = [&past.create_revision.to_be_bytes(), &past.key[..]].concat().into();
+        // The `Sorter` drops version 0, so a deletion gets that version only in `finish`.
         self.steps.push(KeyValue { key, mod_revision, version: 1, ..past })
     }
 }

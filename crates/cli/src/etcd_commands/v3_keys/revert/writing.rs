@@ -1,4 +1,5 @@
-//! Carries out the steps of a revert, each as a conditional write.
+//! Carries out the steps of `gryadkactl v3 revert`, which puts keys back as they were. Each step is
+//! a conditional write, so it is safe to retry, and never overwrites a client's concurrent change.
 //!
 //! A *step* is a `KeyValue` with the value to write, or with version 0 for a delete. It applies
 //! only if the key still has the step's `mod_revision`. Each key gets a revision of its own,
@@ -76,6 +77,7 @@ async fn write_page(
             Err(status) => status,
             Ok(client) => {
                 let client = client.with_timeout(nodes.share());
+                // Returns the step if it is still to be done. After a failure, no more are sent.
                 let attempt = async |step: KeyValue| {
                     if !failures.borrow().is_empty() {
                         return Some(step);
