@@ -1,4 +1,6 @@
-//! Finds the members that the user has not named, so that a report covers the whole cluster.
+//! Finds the members that the user has not named, so that commands such as `scrub` and `top` cover
+//! the whole cluster. It asks a named node for the member list, and checks that each advertised
+//! address really leads to that member. Start at `with_all_members`.
 
 use std::time::Duration;
 
@@ -37,7 +39,7 @@ struct Member {
 /// One node's list of the members.
 struct MemberList {
     members: Vec<Member>,
-    /// The CASPaxos acceptors of whose nodes it knows no client address.
+    /// The CASPaxos acceptors for which this node knows no client address.
     unlisted: Vec<String>,
 }
 
@@ -144,7 +146,8 @@ async fn identify(
     Ok((own.unwrap_or_default().name, header.cluster_id.into()))
 }
 
-/// Lists the members. Only HTTP works on CASPaxos, and only gRPC on etcd or without etcd's login.
+/// Lists the members over HTTP, or else over gRPC. CASPaxos has no gRPC member list, and the HTTP
+/// route may be missing, as on etcd, or may require a login.
 async fn list(node: &Operator, timeout: Duration) -> Result<MemberList, OperatorError> {
     let member = |name: &str, id: &str, url: Option<&str>| Member {
         name: if name.is_empty() { id } else { name }.into(),

@@ -2,6 +2,10 @@
 //!
 //! A [`ClusterHandle`] checks that the nodes are one cluster, remembers which of them hang, and
 //! chooses the node for each request. Start here, at `ask_any`; `node.rs` tracks each node.
+//!
+//! An `Operator` is the HTTP client for one node. Its error is `Silent` if no usable response came,
+//! and `Refused` if the node rejected the request. A *pin* is the cluster ID that all nodes must
+//! report, which the first response sets.
 
 pub(crate) mod certificates;
 mod identity;
@@ -183,6 +187,8 @@ impl ClusterHandle {
         self.identity.id.get().cloned()
     }
 
+    /// Fails unless the node has the pinned cluster ID and a supported release. With `asks_etcd`, a
+    /// node that reports no ID over HTTP is asked over gRPC.
     async fn identify(
         &self,
         node: &Node,
@@ -296,6 +302,8 @@ impl ClusterHandle {
             untried.remove(&index);
             index = self.fail_over(index).await;
             if began.elapsed() >= within {
+                // The time is up, but each untried node gets one attempt. A denied login is no
+                // reason to wait for a hung node.
                 let is_worth_trying = |index: &usize| {
                     let is_skipped = self.reason_to_skip(&self.nodes[*index]).is_some();
                     untried.contains(index) && !(is_skipped && is_denied(&error))

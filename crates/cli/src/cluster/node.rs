@@ -1,4 +1,8 @@
 //! Tracks one node of a `ClusterHandle`: whether it hangs, and when it last confirmed its cluster.
+//!
+//! The handle skips a hung node while another one responds, so that not every request waits for its
+//! timeout. `Operator` is the node's HTTP client, and `OperatorError::Silent` means that no usable
+//! response came.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -48,6 +52,7 @@ impl Node {
         Node { name, operator, confirmed: Rc::default(), contact: Rc::new(Contact::None.into()) }
     }
 
+    /// Returns this node with `pin` as the cluster ID that it must report.
     pub(super) fn with_pin(&self, pin: &ClusterPin) -> Node {
         let operator = self.operator.clone().with_pin(pin);
         Node { operator, confirmed: Rc::default(), ..self.clone() }

@@ -1,5 +1,9 @@
-//! The fallback for members of release 0.10.0, which lack the route of the public status: rebuilds
-//! that status from their metrics. etcd needs it too, so the lines for its metrics must stay.
+//! Rebuilds a node's `NodeStatus` from its Prometheus metrics. `read_status` falls back to this for
+//! servers without the status route: etcd, and members of gryadka 0.10.0. Even once that release is
+//! unsupported, the lines that read etcd's metrics must stay.
+//!
+//! The *public* status is the part that the client listener serves. The metric names use *room* for
+//! the space under a limit, and *wall* for a hard limit.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,5 +1,9 @@
-//! Suggests the v3 keyspace if a v2 key is missing, and the reverse. This is only a hint, so every
+//! Adds a hint to the error for a missing key if another keyspace has that key. The v2 and v3
+//! keyspaces are separate, and Redis keys are stored as v2 keys. This is only a hint, so every
 //! failure counts as "not there".
+//!
+//! A hint continues the message "key ... does not exist", which is why it reads "the v3 key ...
+//! does".
 
 use std::time::Duration;
 

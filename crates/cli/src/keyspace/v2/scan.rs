@@ -1,4 +1,6 @@
-//! Reads all v2 keys with their exact values, a page at a time. The Redis keys are among them.
+//! Reads all v2 keys with their exact values, a page at a time, for `gryadkactl compare`, `du` and
+//! backups from a listing. Redis keys are stored as v2 keys, so they are included. A listing is
+//! JSON, which has U+FFFD in place of invalid UTF-8; an `Item` with that character is *lossy*.
 
 use std::io;
 
@@ -69,6 +71,7 @@ pub(crate) async fn scan_prefix(
     take: &mut dyn FnMut(Item) -> io::Result<()>,
 ) -> Result<(), String> {
     let prefix = rooted(prefix);
+    // Only directories can be listed, so list the prefix's directory, and filter its keys below.
     let end = prefix.iter().rposition(|byte| *byte == b'/').unwrap_or(0);
     let directory = str::from_utf8(&prefix[..end]).ok();
     let directory = directory.filter(|it| it.is_empty() || Key::try_from(&it[1..]).is_ok());
@@ -89,6 +92,7 @@ pub(crate) async fn scan_prefix(
                 warn(format!("warning: if {url} stores v2 keys, they are left out"));
                 return Ok(());
             }
+            // A *misfit* is a path that cannot exist, such as one below a key, so nothing matches.
             Err(error) if !is_v2_off(&error) && !is_misfit(&error) => {
                 return Err(unread(failed(error).to_string()));
             }

@@ -52,6 +52,7 @@ impl Search {
         if self.marks.last().is_some_and(|last| last.revision >= mark.revision) {
             return;
         }
+        // Drop the previous mark if it is in order, close to its neighbors, and away from `time`.
         if let [.., first, middle] = self.marks[..]
             && (first.time_ms..=mark.time_ms).contains(&middle.time_ms)
             && !(first.time_ms..=mark.time_ms).contains(&self.time.0)
@@ -74,6 +75,7 @@ impl Search {
             let after = marks.get(low).copied();
             return Ok(RevisionAtTime { revision: revision_before(low), before, after });
         }
+        // The likely candidates are where the times pass `time` going forward.
         let is_crossing =
             |at: &usize| (marks[at - 1].time_ms..marks[*at].time_ms).contains(&time.0);
         let likely = (low + 1..high).filter(is_crossing).take(MAX_CANDIDATES);
@@ -84,6 +86,7 @@ impl Search {
 
     /// How many leading marks are at or before `self.time`, no matter which clock was wrong.
     fn count_certainly_before(&self, now: Time) -> usize {
+        // For each mark, the largest forward step of the time from there until `now`.
         let mut later_jumps_ms = vec![0; self.marks.len() + 1];
         for (at, mark) in self.marks.iter().enumerate().rev() {
             let next_ms = self.marks.get(at + 1).map_or(now.0, |next| next.time_ms);
@@ -94,6 +97,7 @@ impl Search {
         let mut count = 0;
         for (at, mark) in self.marks.iter().enumerate() {
             let fall_ms = previous_ms.saturating_sub(mark.time_ms);
+            // No later jump makes up for this fall, so the earlier marks were ahead: ignore them.
             let is_correction = fall_ms > Time(later_jumps_ms[at]).plus(CLOCK_SKEW).0;
             previous_ms = mark.time_ms;
             latest_ms = if is_correction { mark.time_ms } else { latest_ms.max(mark.time_ms) };

@@ -1,5 +1,6 @@
-//! Failover between nodes. Reads are retried. A write is sent once, because v3 requests have no
-//! idempotency key.
+//! `Nodes`: the v3 (gRPC) client of `gryadkactl`, which uses one node of a cluster at a time and
+//! fails over to the next. Reads are retried (`attempt`). A write is sent once, because v3 requests
+//! have no idempotency key.
 
 use std::time::Duration;
 

@@ -1,5 +1,9 @@
 //! Converts between times and revisions. A cluster stores *time marks*: each is the timestamp of
 //! one revision, and also applies to the later revisions up to the next mark.
+//!
+//! Commands that accept a time, such as `gryadkactl v3 revert --to`, call `resolve`. Its `key` is
+//! any key that the user may read: a linearizable read of it brings the node up to date, because a
+//! node reads its marks locally.
 
 use bytes::Bytes;
 use client::v3::{Client, Code, Status};

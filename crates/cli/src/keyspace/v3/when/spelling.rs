@@ -1,4 +1,6 @@
-//! Parses the common ways to write a time.
+//! Parses a time that the user gives to `gryadkactl`, such as `10m ago`, `yesterday 2:05 PM`,
+//! `2026-12-30 14:05`, or an RFC 3339 timestamp. A time without a zone is local. An ambiguous time
+//! is an error, because a wrong guess would select the wrong data.
 
 use jiff::fmt::strtime;
 use jiff::tz::TimeZone;
@@ -41,11 +43,13 @@ pub fn parse_time(text: &str, now: &ZonedDateTime) -> Result<Option<i64>, String
     }
 }
 
+/// The words of a time in upper case, sorted by their role.
 #[derive(Default)]
 struct Words {
     date: Vec<String>,
     clock: String,
     zone: Option<TimeZone>,
+    /// A zone name after the time of day, such as `CET`.
     abbreviation: Option<String>,
 }
 
