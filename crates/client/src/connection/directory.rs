@@ -1,4 +1,6 @@
-//! Listings and explicit directories.
+//! `Connection`'s operations on the directories of etcd's v2 API: listing, creating and deleting
+//! them. A directory is *explicit* if it is stored itself, and not just implied by the keys inside
+//! it. Reads retry through an outage, with backoff (`Outage`).
 
 use std::time::Duration;
 
@@ -82,6 +84,7 @@ impl Connection {
         Ok(matches!(written, Written::Done { .. }))
     }
 
+    /// Reads in one request, or in pages if the response is too large or too deeply nested.
     async fn read_any_size(
         &mut self,
         name: &str,
@@ -127,6 +130,7 @@ impl Connection {
 
 fn entries_in(response: &Response) -> Result<Vec<Entry>, ErrorKind> {
     if response.status != 200 {
+        // A missing key is an empty listing. Any other status is an error.
         return response.answer().read().map(|_absent| Vec::new());
     }
     let body: Value = serde_json::from_slice(&response.body)

@@ -1,4 +1,5 @@
-//! One watch request, and the lines of its response.
+//! One streaming watch request of etcd's v2 API, whose response has a line of JSON for each event.
+//! `Watcher` (`watch.rs`) reads the events, and opens another request when this one ends.
 
 use std::time::Duration;
 
@@ -25,6 +26,7 @@ const MAX_SILENCE: Duration = Duration::from_secs(10);
 pub(super) struct Event {
     pub action: String,
     pub node: Value,
+    /// Where to resume a directory's watch on CASPaxos, whose indices are per key.
     pub cursor: Option<String>,
 }
 

@@ -37,6 +37,7 @@ impl Connection {
                 if began.elapsed() >= retries.within || self.time_left().is_zero() {
                     break;
                 }
+                // Retry only if the nodes deduplicate by name, or the write could be applied twice.
                 match self.heeds_names().await {
                     Some(true) => {}
                     Some(false) => break,
@@ -68,6 +69,7 @@ impl Connection {
     /// Fails over until the current node reports the pinned cluster ID. Tries each node once.
     async fn find_verified_node(&mut self, method: &Method) -> Result<(), ClientError> {
         let Some(pin) = self.pin.clone().filter(|_| !self.is_verified) else { return Ok(()) };
+        // Keep one error of each kind. A mismatch is reported in preference to an outage.
         let (mut mismatch, mut unreachable) = (None, None);
         for _ in 0..self.urls.len() {
             let url = &self.urls[self.current];
@@ -87,6 +89,7 @@ impl Connection {
                 self.is_verified = true;
                 return Ok(());
             };
+            // This also moves on to the next node.
             let error = self.error(method, ErrorKind::Connect(why));
             if slot.is_none() || !error.may_pass() {
                 *slot = Some(error);
@@ -136,6 +139,7 @@ impl Connection {
             let kind = ErrorKind::Connect("deadline exceeded".to_owned());
             return Err(self.error(&request.method, kind));
         }
+        // Shorten the connect timeout too, so that a failure to connect is reported as such.
         if timeout < self.request_timeout {
             self.reconnect(timeout);
         }

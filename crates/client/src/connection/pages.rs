@@ -1,4 +1,5 @@
-//! Listing a directory of any size and depth in bounded memory.
+//! Lists a v2 directory of any size and depth in bounded memory. Each page is a request with the
+//! cursor (`after`) that the previous response gave (`next`). etcd has no such cursor.
 
 use awc::http::Method;
 use serde_json::Value;
@@ -19,6 +20,7 @@ pub struct Pages {
     limit: Option<u64>,
     /// The position from which the next page continues, or `None` after the last page.
     cursor: Option<String>,
+    /// Whether the entry of the listed directory itself has been returned.
     has_directory: bool,
     omits_hidden: bool,
 }

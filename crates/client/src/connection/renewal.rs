@@ -4,6 +4,9 @@
 //! while another is sent to the next node. When a request succeeds, the new lease starts at the
 //! time that request was sent, because the server cannot have restarted the TTL any earlier. The
 //! lock survives responses that take up to half of the TTL.
+//!
+//! `Lock` creates a `Renewer`, which runs in the background. The *claim* is the holder's unique
+//! value of the lock's key, and the *token* is the key's created index, which is the fencing token.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
