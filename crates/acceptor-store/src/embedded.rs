@@ -1,8 +1,11 @@
-//! The embedded store, which keeps an acceptor's registers on the node's own disk.
+//! The embedded store, which keeps a CASPaxos acceptor's registers (one per key) on the node's own
+//! disk. `caspaxos::acceptor` has the protocol, and this file gives it storage.
 //!
-//! A group of calls runs the acceptor's steps in memory, and commits all their writes with one
-//! sync. The replies are returned only after that (rule 3). A group that changes nothing does not
-//! write to the disk.
+//! A batch of proposers' calls runs the acceptor's steps in memory, and commits all their writes
+//! with one sync. The replies are returned only after that, because nothing may be acknowledged
+//! before it is on disk. A batch that changes nothing does not write to the disk.
+//!
+//! `is_planted!` marks deliberate bugs that only tests turn on.
 
 use std::path::{Path, PathBuf};
 
@@ -23,7 +26,7 @@ use super::store::{AcceptorStore, StoreError, log_alarm};
 /// The size of the register cache, in bytes.
 const KNOWN_BYTES: usize = 32 << 20;
 
-/// The size in bytes at which a group's writes are split into another commit.
+/// The size in bytes at which a batch's writes are split into another commit.
 const COMMIT_BYTES: usize = 8 << 20;
 
 /// The key under which the acceptor's cluster membership is stored in [`Space::Acceptor`].
@@ -85,9 +88,9 @@ impl EmbeddedStore {
         Ok(EmbeddedStore { acceptor: Acceptor::new(membership, registers), broken: None })
     }
 
-    /// Durably records whether opening the store has discarded a torn tail, after which the
-    /// acceptor waits to be readmitted ([`Membership::note_tail`]). Call it before the store
-    /// serves.
+    /// Durably records whether opening the store has discarded a torn tail (an incomplete last
+    /// write), after which the acceptor waits to be readmitted ([`Membership::note_tail`]). Without
+    /// `self_repair` it trusts the store instead. Call it before the store serves.
     pub fn note_tail(&mut self, self_repair: bool) -> Result<(), StoreError> {
         let is_torn = self.disk().log().was_torn();
         if is_torn || self.membership().is_torn() {
@@ -163,7 +166,8 @@ struct DiskRegisters {
     writes: Writes,
     /// Whether all commits so far are durable.
     is_durable: bool,
-    /// The feature level of the membership in `writes`. The next commit records it in the store.
+    /// The feature level (the cluster's format version) of the membership in `writes`. The next
+    /// commit stamps it on the store, so that a release that lacks that level rejects the store.
     level_to_stamp: Option<FeatureLevel>,
     /// A cache of registers, including the changes in `writes`. It exists because reading a
     /// register from the disk costs more than running the acceptor's step on it.
@@ -198,6 +202,8 @@ impl DiskRegisters {
         StoreError::Broken { path: self.directory.display().to_string(), why }
     }
 
+    /// Reads a page of registers in key order: all of them, or only the dead or the leased ones. It
+    /// commits first, because the disk's view does not include `writes`.
     fn page(
         &mut self,
         coverage: Coverage,
@@ -333,7 +339,8 @@ impl Registers for DiskRegisters {
     }
 
     fn has_space_for_deletes(&self) -> bool {
-        // A displaced store acknowledges no change at all, because its next start would lack it.
+        // A store is *displaced* if its files have left their path. It then acknowledges no change
+        // at all, because its next start would lack that change.
         !self.disk.is_displaced()
             && self.disk.has_space_for_deletes(self.writes.size_bytes() as u64)
     }

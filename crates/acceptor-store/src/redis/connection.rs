@@ -1,4 +1,5 @@
-//! Connections to a Redis server, and how they fail.
+//! Connections to the Redis server that holds an acceptor's registers, and how they fail.
+//! Credentials and TLS settings come from environment variables.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -27,14 +28,15 @@ pub enum RedisError {
         /// A description of the failure, such as a timeout or a wrong password.
         why: String,
     },
-    /// The server is unusable until its data of release 900dea8 is migrated.
+    /// The server's data is in the format of the first release (commit 900dea8), and must be
+    /// migrated.
     #[error("{server}: {NEEDS_MIGRATION}")]
     NeedsMigration {
         /// The address of the server.
         server: String,
     },
     /// The server may lose acknowledged writes. It is rejected until an operator changes its
-    /// settings, or declares the acceptor transient.
+    /// settings, or sets the acceptor's `isTransient`, which permits such a loss.
     #[error("{server} is unsafe: {why}; to fix it: {remedy}")]
     Unsafe {
         /// The address of the server.
@@ -44,7 +46,8 @@ pub enum RedisError {
         /// The command or setting that fixes the problem.
         remedy: String,
     },
-    /// The server holds data of the JavaScript Gryadka, which this store would silently ignore.
+    /// The server holds data of the JavaScript Gryadka, this project's upstream, which this store
+    /// would silently ignore.
     #[error(
         "{server} holds data of the original Gryadka, as {key}/promise, {key}/ballot and \
          {key}/value, which is not read here; to keep it: give the acceptor an empty Redis and \
@@ -88,6 +91,7 @@ const AUTHORITY_VARIABLE: &str = "GRYADKA_REDIS_CACERT";
 const CERTIFICATE_VARIABLE: &str = "GRYADKA_REDIS_CERT";
 const KEY_VARIABLE: &str = "GRYADKA_REDIS_KEY";
 
+/// Reads the file that an environment variable names; `None` if the variable is unset or empty.
 fn file_of(variable: &str) -> Result<Option<Vec<u8>>, String> {
     let path = env::var_os(variable).filter(|path| !path.is_empty());
     let Some(path) = path else { return Ok(None) };

@@ -1,4 +1,6 @@
-//! Verifies that Redis is durable, on connecting and after every batch.
+//! Verifies that the Redis server which holds an acceptor's registers is durable, on connecting and
+//! after every batch. An acceptor that forgets a promise breaks consensus, and an operator can
+//! change Redis's settings at any time.
 //!
 //! Each pipeline ends with `INFO commandstats`. If a command that can affect durability has
 //! run since the last verification, the server is verified again before any reply is used.
@@ -136,6 +138,8 @@ impl Durability {
             verified.run_id == info.get("run_id")
                 && matches!(counters.changes_since(&verified.counters), Some(0 | 1))
         });
+        // If Redis started without an AOF, a single change may have turned it on. A nonzero base
+        // size shows that a complete file has been loaded or written.
         let since_startup = match counters.changes_since(&Counters::default()) {
             Some(0) => true,
             Some(1) => number("aof_base_size") > Some(0),

@@ -3,6 +3,9 @@
 //!
 //! A ballot is `counter,proposer`, or three numbers in the releases before 2018-07; a
 //! value is `{"value": ...}`.
+//!
+//! `find` keeps a node from using a server with such data by mistake, and `OriginalAcceptor` reads
+//! the data for the command that imports it.
 
 use config::RedisAddress;
 use redis::{Connection, RedisResult};

@@ -53,12 +53,15 @@ pub struct RedisStore {
     names: Names,
     scripts: Scripts,
     link: Link,
-    /// The IP address of the latest connection, until a reply shows that server's cluster.
+    /// The IP address of the latest connection, until a reply shows that server's cluster. The host
+    /// name may resolve to several servers, and the resolver is told which of them is ours.
     unconfirmed: Option<SocketAddr>,
     timeout: Duration,
     /// Redis's error for the latest write that failed because its memory or disk was full.
     why_full: String,
     /// Whether prepares and accepts may exceed the server's `maxmemory`, as of the latest status.
+    /// That is allowed while all keys are rewritten after an absent acceptor's removal, because
+    /// garbage collection can free memory only afterwards (`space.rs`).
     needs_reserve: bool,
     clock: ServerClock,
 }
@@ -210,6 +213,8 @@ impl RedisStore {
         })
     }
 
+    /// Runs the calls as one pipeline. A write that fails for lack of space gets `Reply::Full`, and
+    /// any other error fails the whole batch.
     fn serve_on(
         &mut self,
         connection: &mut Connection,
@@ -318,6 +323,7 @@ impl AcceptorStore for RedisStore {
                     .map_err(|error| unreachable(&self.address, reason(&error)))?;
             }
         }
+        // Keep the connection only if both checks pass. The replies are valid either way.
         if self.is_right_server(calls, &replies) && self.clock.read_if_due(&mut connection).is_ok()
         {
             self.link = Link::Up(connection);

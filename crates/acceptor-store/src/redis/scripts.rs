@@ -1,5 +1,8 @@
 //! The acceptor's Lua scripts, and the encoding of calls as their arguments. Each script, also
 //! called a *step*, serves one kind of request atomically inside Redis.
+//!
+//! Scripts take their arguments by position, so the order here must match `ARGV` in `lua/`.
+//! `caspaxos::Request` describes the requests, and `replies.rs` parses the results.
 
 use caspaxos::{
     AcceptorId, Call, Coverage, FeedPosition, Fence, Hint, ListKind, ListRequest,
@@ -83,7 +86,8 @@ impl Names {
 }
 
 impl Scripts {
-    /// Assembles each script from its files in `lua/`.
+    /// Assembles each script by concatenating files in `lua/`: shared helpers, guards that return a
+    /// rejection early, and last the step itself.
     pub fn new() -> Self {
         macro_rules! step {
             ($($file:literal),*) => {{
@@ -140,6 +144,8 @@ impl Scripts {
             Naming::Text => redis::cmd("EVAL").arg(step.text).clone(),
         };
         let key = call.request.key().map_or("", Key::as_str);
+        // Every script gets the same four keys, and then the caller's epoch (configuration
+        // version), age (garbage collection number) and cluster, and the acceptor's ID.
         command.arg(4).arg(format!("{}{key}", names.registers));
         command.arg(&names.index).arg(&names.membership).arg(&names.dead);
         command.arg(digits(call.epoch.0)).arg(digits(call.age.0));
@@ -157,6 +163,7 @@ impl Scripts {
                 command.arg(&from.unwrap_or_default()).arg(FeedPosition::PAGE_HINTS);
             }
             Request::Membership(request) => add_membership_step(&mut command, request),
+            // The random number becomes the store's nonce, if it has none yet.
             Request::Status => drop(command.arg(digits(rand::random()))),
         }
         command
@@ -192,6 +199,7 @@ fn store_version(StoreVersion { epoch, generation }: StoreVersion) -> [String; 3
     [epoch.0, generation.count, generation.tag].map(digits)
 }
 
+/// Adds the arguments of the list script. `reply` is the word with which its reply must begin.
 fn add_listing(command: &mut Cmd, coverage: Coverage, request: &ListRequest, reply: &str) {
     let (from, to) = bounds(request);
     let set = match (coverage, request.kind) {
