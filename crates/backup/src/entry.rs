@@ -1,4 +1,6 @@
-//! A line of data in a backup, from either keyspace.
+//! A line of data in a backup, and its JSON encoding. A cluster has two keyspaces: etcd v2's tree
+//! of keys and directories (*nodes*), and etcd v3's keys with their revisions and leases. The
+//! crate's `lib.rs` shows example lines.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,6 @@
-//! An increment: the file in an archive with the changes that have no v3 revision, which are those
-//! of v2 keys, users and roles.
+//! An increment: the file in an archive (a continuous backup) with the changes of v2 keys, users
+//! and roles. These changes have no v3 revision, so they cannot go into the archive's segments
+//! (`segment.rs`). A restore applies increments in order on top of a full backup.
 //!
 //! The first line is an [`Increment`] as JSON, and the others are lines of a backup. A `-` before a
 //! line removes its key or directory. The file ends with the XXH3 of all lines in eight big-endian

@@ -12,10 +12,10 @@ use kv::v2::Node;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
-/// The version of the format.
+/// The version of the backup file format, which the file's header states.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Format {
-    /// Permanent keys only.
+    /// Only v2 keys without a TTL.
     Plain = 1,
     /// Any [`Item`].
     Extended = 2,

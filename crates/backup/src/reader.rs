@@ -1,4 +1,8 @@
 //! Reads a backup, and verifies its checksums.
+//!
+//! A backup is JSON lines: a header, then entries, with a checksum line after each run of entries
+//! (see `lib.rs`). `Reader::begin` reads that format. `Reader::of_lines` reads *plain lines*
+//! instead: entries without a header or checksums, as in hand-written or filtered input.
 
 use std::collections::HashSet;
 use std::io::{self, BufRead, Read};
@@ -52,7 +56,8 @@ pub enum BackupError {
 pub struct Reader<R> {
     input: R,
     checksum: Xxh3,
-    /// The fingerprints of the entries read, to reject duplicates. `None` if there are checksums.
+    /// The fingerprints of the entries read, to reject duplicates. It is `Some` exactly for plain
+    /// lines, so it also selects how the input is read.
     seen: Option<HashSet<u128>>,
     /// The number of lines read. Of those, the first `checked` lines have passed a checksum.
     line: u64,
@@ -67,6 +72,7 @@ pub struct Reader<R> {
 pub struct Origin {
     /// The source cluster's ID. `None` for input that has only key lines and no header.
     pub cluster_id: Option<String>,
+    /// The highest v2 index in the header or on any key.
     pub highest_index: u64,
     /// Whether the header says that the source requires logins.
     pub is_protected: bool,
@@ -123,6 +129,8 @@ impl<R: BufRead> Reader<R> {
         }
     }
 
+    /// Returns the next entry, or `None` at the end. An entry is verified only by the checksum line
+    /// that follows it, so a later call may show that it was corrupt.
     pub fn next_entry(&mut self) -> Result<Option<Entry>, BackupError> {
         if self.seen.is_some() {
             return self.next_line();
@@ -169,7 +177,7 @@ impl<R: BufRead> Reader<R> {
     fn line(&mut self) -> Result<Vec<u8>, BackupError> {
         loop {
             let mut line = self.any_line()?;
-            // Plain lines may come from several files that were joined.
+            // Strip a byte order mark from any line, because several files may have been joined.
             if self.seen.is_some() {
                 line = os::text::without_mark(&String::from_utf8_lossy(&line)).into();
             }

@@ -1,6 +1,6 @@
-//! Puts a new backup or etcd snapshot in place of an existing file. If that file may be the only
-//! good copy, it stays under another name. Failing instead would stop a nightly job after every
-//! restore.
+//! Puts a new backup or etcd snapshot in place of an existing file. If the new file does not
+//! supersede the old one, which may then be the only good copy, the old file stays under another
+//! name. Failing instead would stop a nightly backup job whenever the cluster has been restored.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -20,11 +20,13 @@ struct Contents {
     is_snapshot: bool,
     /// `None` for a snapshot that etcd wrote.
     cluster_id: Option<String>,
+    /// The v2 index and the v3 revision that the cluster had reached.
     index: u64,
     revision: i64,
     has_keys: bool,
     /// For a backup of etcd, each v3 key's create revision and hash. etcd derives its cluster ID
-    /// from its flags, so only the keys show that it has begun again.
+    /// from its flags, so only the keys show that a cluster was bootstrapped again: the new backup
+    /// has a key that was created by the old backup's revision, yet is not in the old backup.
     created: BTreeSet<(i64, u64)>,
 }
 
@@ -98,7 +100,8 @@ impl Contents {
     }
 
     fn of_backup(file: &File) -> Result<Contents, BackupError> {
-        // Take the header's index alone. On CASPaxos, the keys' highest one falls with a delete.
+        // Use only the header's index. On CASPaxos, a delete can lower the highest index of the
+        // keys.
         let origin = Reader::begin(decompressed(file)?)?.into_origin();
         let (cluster_id, index) = (origin.cluster_id, origin.highest_index);
         let mut contents = Contents { cluster_id, index, ..Contents::default() };

@@ -15,7 +15,7 @@ use prost::Message;
 use xxhash_rust::xxh3::xxh3_64;
 
 /// The version of an archive's files. Format 3 has the segments of format 2, and adds increments
-/// and packs.
+/// (`increment.rs`) and packs, which are files that bundle many small ones.
 pub const ARCHIVE_FORMAT: u32 = 3;
 /// The size limit when reading a part of format 2. Writers produce far smaller parts.
 const MAX_PART_BYTES: u32 = 1 << 30;

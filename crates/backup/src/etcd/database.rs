@@ -1,4 +1,5 @@
-//! What etcd keeps in its bbolt database.
+//! Reads etcd's v3 state from its bbolt database, and defines the names and keys that this crate's
+//! writers use too. A *bucket* is one of bbolt's named trees.
 //!
 //! | bucket | key | value |
 //! |---|---|---|
@@ -121,11 +122,13 @@ impl<'a> Database<'a> {
         after: Option<(i64, u32)>,
         mut bytes: usize,
     ) -> io::Result<(Vec<Record>, bool)> {
+        // A tombstone's key sorts after a put's, so this bound skips either kind of record.
         let after = after.map(|(revision, sub)| tombstone_key(revision, sub));
         let mut part = Vec::new();
         let visited = self.visit_records(&after.unwrap_or_default(), |record| {
             bytes = bytes.saturating_sub(size_of::<Record>() + record.kv.encoded_len());
             part.push(record);
+            // The error only stops the walk, and is discarded below.
             if bytes == 0 { Err(io::ErrorKind::Interrupted.into()) } else { Ok(()) }
         });
         if bytes == 0 { Ok((part, true)) } else { visited.map(|()| (part, false)) }

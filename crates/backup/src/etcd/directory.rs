@@ -1,4 +1,9 @@
-//! The data directory of a member, which is read as etcd reads it when it starts.
+//! Reads an etcd member's data directory as etcd does when it starts, so that the member can be
+//! converted to this server.
+//!
+//! The directory has a bbolt database with the v3 state, a write-ahead log (WAL) with the Raft log,
+//! and `.snap` files with snapshots of the v2 store. The database and the snapshots may lag behind
+//! the WAL, so `history` finds the entries that they lack.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, TryLockError};
@@ -167,6 +172,7 @@ impl DataDirectory {
 
     /// The indices of the committed snapshots, without any later ones that a crash has left behind.
     fn snapshots(&self) -> io::Result<BTreeSet<u64>> {
+        // With these bounds every entry is skipped, and only the snapshot records are kept.
         let mut log = read_log(&self.wal_files()?, Log::new(u64::MAX, u64::MAX))?;
         log.snapshots.retain(|index| *index <= log.commit_index);
         Ok(log.snapshots)
@@ -205,7 +211,9 @@ fn read_log(files: &[(u64, u64, PathBuf)], mut log: Log) -> io::Result<Log> {
     Ok(log)
 }
 
-/// The files named `NUMBER-INDEX.EXTENSION`, in order.
+/// The files named `NUMBER-INDEX.EXTENSION`, in order, each as its number, index and path. A WAL
+/// file is named after its sequence number and first Raft index, and a `.snap` file after the term
+/// and index of its last entry.
 fn numbered(directory: &Path, extension: &str) -> io::Result<Vec<(u64, u64, PathBuf)>> {
     let entries = match fs::read_dir(directory) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),

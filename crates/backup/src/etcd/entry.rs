@@ -1,4 +1,8 @@
 //! Decodes the entries of etcd's Raft log into the changes that they may make.
+//!
+//! `wal.rs` calls this for the entries that etcd's other files may not reflect. The protobuf types
+//! here have only the fields that are needed, with the tags of etcd's `raftpb.Entry`, v2 `Request`
+//! and `InternalRaftRequest`.
 
 use std::io;
 
@@ -120,6 +124,7 @@ pub struct Change {
     pub password: Option<String>,
 }
 
+/// What an entry may change: the members, the v2 store or the v3 database.
 pub enum Effect {
     Membership(ConfChange),
     V2(V2Request),

@@ -1,4 +1,6 @@
-//! The changes in a member's log that its database may lack.
+//! The changes in an etcd member's Raft log that its database may lack. etcd commits its database
+//! only periodically, so a conversion of its data must replay them. `directory.rs` builds both
+//! types here from the member's files.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -35,6 +37,7 @@ pub struct History {
     pub changes: Vec<(u64, Change)>,
     /// An upper bound on the number of v2 keys and users.
     pub v2_keys: usize,
+    /// See `RaftState::undecided`.
     undecided: BTreeMap<u64, u64>,
 }
 
@@ -104,6 +107,7 @@ impl History {
         Ok(History { v2_keys: v2.keys.len(), ..history })
     }
 
+    /// Reduces the history to its committed part. `is_auth_enabled` is the database's setting.
     pub(crate) fn into_raft_state(self, is_auth_enabled: bool) -> RaftState {
         let History { id, cluster, commit_index, undecided, v2_keys, .. } = self;
         let (mut unrecorded, mut lacks_changes, mut enables) = (Vec::new(), false, is_auth_enabled);

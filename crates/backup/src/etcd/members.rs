@@ -34,6 +34,8 @@ pub struct Members {
     pub removed: BTreeSet<u64>,
 }
 
+/// etcd's `raftpb.ConfChange`. `kind` is one of the constants above, and `context` is the member as
+/// JSON.
 #[derive(Message)]
 pub struct ConfChange {
     #[prost(int32, tag = "2")]
@@ -86,6 +88,8 @@ impl Members {
                     recorded.current.contains_key(&id) || recorded.removed.contains(&id);
                 let is_excess =
                     member.is_learner && others().any(|it| it.is_learner) && !is_recorded;
+                // An update needs an existing member, and an addition a new one. Neither may use
+                // another member's peer URL, or exceed the limit on learners.
                 if exists == (kind == UPDATE) && !is_taken && !is_excess {
                     self.current.insert(id, member);
                 }

@@ -1,4 +1,5 @@
-//! Writes the files from which etcd starts as a member of a new cluster.
+//! Writes the files from which etcd starts as a member of a new cluster: its bbolt database, a
+//! `.snap` file and a write-ahead log (WAL). `gryadka-etcd snapshot restore` uses this.
 //!
 //! The data becomes a Raft snapshot at index 1, as with `etcdutl snapshot restore`. Unlike that
 //! command, this module keeps member IDs and learners.
@@ -65,6 +66,8 @@ impl NewMember<'_> {
         ConfState { voters: ids(false), learners: ids(true) }
     }
 
+    /// Writes a copy of `data` with the new members and Raft position. Its meta pages are
+    /// placeholders until the caller rewrites them with the returned layout.
     fn build(&self, data: &Database, out: &mut dyn Write) -> io::Result<Layout> {
         let mut builder = Builder::new(out, Layout::default())?;
         let mut revision = data.compacted()?.max(1);
@@ -122,6 +125,8 @@ impl NewMember<'_> {
         SnapFile { checksum: crc32c::crc32c(&snapshot), snapshot: snapshot.into() }.encode_to_vec()
     }
 
+    /// Builds the WAL: the three records with which etcd begins a new log, and then the records
+    /// that mark the snapshot as saved and committed.
     fn wal_file(&self) -> Vec<u8> {
         let members = self.conf_state().encode_to_vec();
         wal::encode(&[

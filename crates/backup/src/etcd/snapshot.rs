@@ -1,4 +1,8 @@
-//! Snapshots, as `etcdctl snapshot save` stores them: a database, then its SHA-256.
+//! Writes this server's v3 keyspace as an etcd snapshot, and verifies such files. As with
+//! `etcdctl snapshot save`, a snapshot is a bbolt database followed by its SHA-256.
+//!
+//! The database's first pages depend on all later ones, and the output is a stream. So the database
+//! is built once into a sink to learn its `Layout`, and then again to write it.
 
 use std::io::{self, Write};
 
@@ -75,8 +79,9 @@ impl<'a> Snapshot<'a> {
         Ok(snapshot)
     }
 
-    /// Compacts the oldest history until the file has at most `max_bytes`, or has only live data.
-    /// Of the history that there is room for, it keeps at least 99%, in whole revisions.
+    /// Leaves out the oldest history until the file has at most `max_bytes`, or has only live data.
+    /// The keyspace itself is not compacted. The file keeps at least 99% of the history that would
+    /// fit, in whole revisions.
     pub fn fit(&mut self, max_bytes: u64) -> io::Result<Fit> {
         let (oldest, whole_bytes) = (self.timeline.compacted.max(1), self.size_bytes());
         if whole_bytes > max_bytes {
@@ -178,9 +183,10 @@ impl<'a> Snapshot<'a> {
     }
 }
 
-/// Searches for the oldest compaction that fits. `large` and `small` are revisions on either side
-/// of it, each with its size. Each call of `size_at` visits the whole history, so the search
-/// interpolates, which usually ends it at once. Every second step bisects, to bound the worst case.
+/// Searches for the oldest compacted revision with which the file fits. `large` and `small` are
+/// revisions with which it does not and does fit, each with that file size. Each call of `size_at`
+/// visits the whole history, so the search interpolates, which usually ends it in one step. Every
+/// second step bisects, to bound the worst case.
 fn find_compaction(
     mut large: (i64, u64),
     mut small: (i64, u64),

@@ -1,4 +1,5 @@
-//! The v2 store: a `.snap` file, and the entries that follow it.
+//! Reads etcd's v2 store from a `.snap` file, and applies the Raft entries that follow it. It keeps
+//! no values, only the members and the paths that may hold v2 data.
 //!
 //! Its tree has the members under `/0`, clients' keys under `/1`, and v2 users under `/2`.
 
@@ -13,6 +14,7 @@ use crate::etcd::entry::V2Request;
 use crate::etcd::members::{Members, parse_id, parse_member};
 use crate::etcd::source::{corrupt, decode};
 
+/// A `.snap` file: an encoded `RaftSnapshot` and its CRC32C.
 #[derive(Message)]
 pub struct SnapFile {
     #[prost(uint32, tag = "1")]
@@ -29,6 +31,7 @@ pub struct RaftSnapshot {
     pub position: Option<Position>,
 }
 
+/// The last Raft entry in a snapshot, and the encoded `raftpb.ConfState` as of that entry.
 #[derive(Message)]
 pub struct Position {
     #[prost(bytes = "vec", tag = "1")]
@@ -103,12 +106,14 @@ impl V2Store {
     /// Applies a request to `keys`. When in doubt, it assumes that a key exists.
     pub fn apply(&mut self, request: V2Request, is_committed: bool) {
         let V2Request { method, path, is_directory, is_recursive, .. } = &request;
+        // A conditional or uncommitted request may have no effect, so it must not remove a key.
         let is_certain =
             is_committed && request.previous_value.is_empty() && request.previous_index == 0;
         let inside = [path.strip_suffix(b"/").unwrap_or(path), b"/"].concat();
         match method.as_str() {
             _ if !inside.starts_with(b"/1/") && !inside.starts_with(b"/2/") => {}
             "PUT" if !is_directory => drop(self.keys.insert(path.clone())),
+            // A POST creates a key with a generated name, for which the directory's path stands in.
             "POST" if !is_directory => drop(self.keys.insert(inside)),
             "DELETE" if is_certain => {
                 self.keys.remove(path);

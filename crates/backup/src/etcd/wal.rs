@@ -131,6 +131,8 @@ impl Log {
     fn verify(&mut self, bytes: Bytes) -> io::Result<Record> {
         let record: Record = decode(bytes, "record")?;
         let expected = match self.checksum {
+            // A file begins with the checksum so far. Trust it in the first file that is read,
+            // because the files before it may have been skipped or deleted.
             None if record.kind == CHECKSUM => record.checksum,
             known => crc32c::crc32c_append(known.unwrap_or(0), &record.data),
         };
@@ -219,6 +221,8 @@ fn read_record(file: &mut impl BufRead) -> io::Result<Option<(Bytes, usize)>> {
     if frame == [0; 8] {
         return Ok(None);
     }
+    // The top byte has the padding in its low three bits if its highest bit is set. The other seven
+    // bytes are the length.
     let padding = if frame[7] & 0x80 == 0 { 0 } else { u64::from(frame[7] & 7) };
     let length = u64::from_le_bytes(frame) & (u64::MAX >> 8);
     if length > MAX_RECORD_BYTES {

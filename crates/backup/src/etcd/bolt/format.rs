@@ -1,4 +1,5 @@
-//! The layout of bbolt's pages on little-endian machines. Sizes in parentheses are in bytes.
+//! The page layout of bbolt, etcd's B+ tree database, on little-endian machines. Sizes in
+//! parentheses are in bytes.
 //!
 //! ```text
 //! page header     ID (8), kind (2), elements (2), further pages (4)
@@ -38,6 +39,7 @@ pub struct Header {
     pub id: u64,
     pub kind: u16,
     pub count: u16,
+    /// How many further pages the node occupies.
     pub overflow: u32,
 }
 
@@ -59,6 +61,11 @@ impl Header {
     }
 }
 
+/// The record in pages 0 and 1, which names the root page as of a transaction.
+///
+/// Its layout is: magic (4), version (4), page size (4), flags (4), root page (8), sequence (8),
+/// freelist page (8), page count (8), transaction (8), and the FNV-1a checksum (8) of those 56
+/// bytes.
 #[derive(Clone, Copy)]
 pub struct Meta {
     pub page_bytes: u32,

@@ -76,6 +76,7 @@ impl<'a> Bolt<'a> {
         let Some(bucket) = self.buckets.get(bucket.as_bytes()) else { return Ok(()) };
         let mut walk = Walk { after, ..Walk::new(self.source, self.meta, 0, visit) };
         match (&bucket[..]).get_u64_le() {
+            // A root page of 0 means that the bucket's only leaf follows inline.
             0 => walk.node(0, bucket.slice(BUCKET_BYTES..), 0),
             root => walk.page(root, 0),
         }
@@ -107,6 +108,7 @@ impl<'a, 'b> Walk<'a, 'b> {
     }
 
     fn page(&mut self, id: u64, depth: usize) -> io::Result<()> {
+        // Pages 0 and 1 are the meta pages.
         if !(2..self.meta.pages).contains(&id) || depth > MAX_DEPTH {
             return Err(invalid(id, "is outside the tree"));
         }

@@ -1,4 +1,6 @@
-//! Writes a database front to back, holding one node per level in memory.
+//! Writes a bbolt database (etcd's B+ tree file) front to back, holding one node per level in
+//! memory. `format.rs` has the page layout. A *bucket* is a named tree, and a root tree lists all
+//! buckets.
 //!
 //! Children precede their parents. The meta pages come first, but depend on everything else, so a
 //! caller that cannot seek back builds twice, first into a sink to learn the [`Layout`].
@@ -77,6 +79,7 @@ impl<'a> Builder<'a> {
         Ok(())
     }
 
+    /// Writes the root tree, whose values are each bucket's root page and a sequence number of 0.
     pub fn finish(mut self) -> io::Result<Layout> {
         self.flags = IS_BUCKET;
         for (name, root) in std::mem::take(&mut self.roots) {
@@ -86,6 +89,8 @@ impl<'a> Builder<'a> {
         Ok(Layout { root, pages: self.next_page })
     }
 
+    /// Adds an element to a level's node, and writes the node once it outgrows a page. Level 0 is
+    /// the leaf.
     fn push(&mut self, level: usize, key: &[u8], value: &[u8]) -> io::Result<()> {
         if level == self.levels.len() {
             self.levels.push(Node::default());
@@ -94,8 +99,8 @@ impl<'a> Builder<'a> {
         lengths.push((key.len(), value.len()));
         data.extend_from_slice(key);
         data.extend_from_slice(value);
-        // Enough elements are held back to make the next node valid, even if it is the last.
-        // A branch has the numbers of its children within the elements.
+        // Hold back `least` elements, so that the next node is valid even if it is the last. A
+        // branch stores each child's page number inside the element, so do not count it twice.
         let (least, inline_bytes) =
             if level == 0 { (1, 0) } else { (MIN_CHILDREN, size_of::<u64>()) };
         let count = lengths.len();
