@@ -65,9 +65,9 @@ pub struct Fence {
     pub collected: CollectedKeys,
 }
 
-/// What raised the age: a watermark (see `proposer/garbage_collection/mod.rs`), or else something
-/// that may have removed any key. Stores of releases up to 0.3.0 can hold a list of key hashes
-/// here.
+/// What raised the age. This is either a *watermark*, a bound on ballots that removes no key yet
+/// (`proposer/garbage_collection/mod.rs`), or something else that may have removed any key. The
+/// type is a list because stores of releases up to 0.3.0 can hold key hashes here.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 pub struct CollectedKeys(pub Vec<u64>);
 
@@ -90,9 +90,10 @@ impl CollectedKeys {
 const WATERMARK: u64 = u64::MAX;
 
 impl Fence {
-    /// Whether an acceptor has been retired, and the rescan that must follow has not finished. A
-    /// full acceptor then takes the rescan's writes from its reserve, because only the collection
-    /// after the rescan frees any space. Proposers keep rejecting their clients' new data.
+    /// Whether an absent acceptor has been retired (removed automatically), and the rescan (a
+    /// rewrite of every key) that must follow has not finished. A full acceptor then takes the
+    /// rescan's writes from its reserved space, because only the collection after the rescan frees
+    /// any. Proposers keep rejecting their clients' new data.
     pub fn awaits_rescan_after_retirement(&self) -> bool {
         self.configuration.as_ref().is_some_and(|now| {
             !now.held.is_empty()

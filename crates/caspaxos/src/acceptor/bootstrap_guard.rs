@@ -6,7 +6,8 @@
 //! that the cluster exists, so the acceptor rejects requests to bootstrap.
 //!
 //! If the new cluster has several acceptors, the evidence expires when the calls stop. A call does
-//! not name its sender, which may just be the last of their own nodes to be wiped.
+//! not name its sender, which may be a node of the same deployment that the operator has not wiped
+//! yet.
 //!
 //! A sole acceptor that has already bootstrapped stops serving if another cluster keeps polling it.
 //! This applies only in the first epoch, so not after a restore, a recovery or a membership change.
@@ -31,6 +32,7 @@ const POLLS: u32 = 3;
 #[derive(Default)]
 pub struct BootstrapGuard {
     evidence: ClusterEvidence<ClusterId>,
+    /// When another cluster last called under a later epoch.
     called_at: Duration,
     /// The number of different seconds in which a status poll arrived, and the latest such second.
     polls: (u32, Option<u64>),
@@ -51,6 +53,9 @@ impl BootstrapGuard {
         let cluster = call.cluster.filter(|_| is_exposed)?;
         let is_poll = matches!(call.request, Request::Status);
         if own.cluster == Some(cluster) {
+            // Once another cluster counts as live, serve only status requests from this acceptor's
+            // own cluster. Passing `false` skips the startup delay, which applies only to
+            // bootstrapping.
             let is_superseded = self.polls.0 >= POLLS && !is_poll;
             return self.evidence.obstacle(false, now).filter(|_| is_superseded);
         }

@@ -1,6 +1,10 @@
 //! The acceptor: it checks each caller, and serves the request from its registers.
 //!
 //! The rules for prepare and accept are in [`step`] (`steps.rs`). Read that first.
+//!
+//! A *register* is one key's Paxos state. The *membership* says which cluster and which proposers
+//! the acceptor serves. Rule numbers refer to the list in the crate's `lib.rs`. `is_planted!` marks
+//! deliberate bugs that only tests turn on.
 
 pub mod bootstrap_guard;
 mod feed;
@@ -31,7 +35,9 @@ use crate::register::RegisterValue;
 pub struct Acceptor<R> {
     membership: Membership,
     registers: R,
+    /// The recent accepts on keys with a TTL (a *lease*), which proposers poll to expire keys.
     leased_feed: Feed,
+    /// The recent accepts on all keys, which proposers poll to serve watches.
     full_feed: Feed,
 }
 
@@ -56,7 +62,8 @@ impl<R: Registers> Acceptor<R> {
         &self.membership
     }
 
-    /// Records whether opening the store has found a torn tail ([`Membership::note_tail`]).
+    /// Records whether opening the store has found a torn tail, which is an incomplete last write
+    /// ([`Membership::note_tail`]).
     pub fn note_tail(&mut self, is_torn: bool, self_repair: bool) {
         let is_torn = is_torn && !is_planted!(TrustsTornStore);
         self.membership.note_tail(is_torn, self_repair);
@@ -164,6 +171,8 @@ impl<R: Registers> Acceptor<R> {
             return Ok(true);
         }
         let Request::Register(key, request) = request else { return Ok(false) };
+        // After an absent acceptor's removal, garbage collection can free space only once every key
+        // has been rewritten. So those writes may use the reserve.
         if self.membership.fence.awaits_rescan_after_retirement() && self.registers.has_reserve() {
             return Ok(true);
         }

@@ -1,4 +1,7 @@
-//! The storage interface for an acceptor's registers.
+//! The storage interface for an acceptor's registers, and an in-memory implementation for tests. A
+//! *register* is one key's Paxos state: its promised ballot, and its accepted ballot and value. The
+//! crate `acceptor-store` implements the interface on disk. Rule numbers refer to the list in the
+//! crate's `lib.rs`.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -34,7 +37,9 @@ pub trait Registers {
     /// A page of the registers.
     fn list(&mut self, request: &ListRequest) -> Result<ListPage, Self::Error>;
 
-    /// A page of the registers with their annotations. The default reads each register again.
+    /// A page of the registers with their annotations (the kind of the last change, and the TTL).
+    /// `coverage` selects all keys or only the keys with a TTL. The default reads each register
+    /// again.
     fn scan(&mut self, coverage: Coverage, request: &ListRequest) -> Result<Observed, Self::Error> {
         let (mut page, mut annotations) = (self.list(request)?, Vec::new());
         for entry in std::mem::take(&mut page.entries) {

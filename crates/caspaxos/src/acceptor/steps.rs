@@ -1,7 +1,7 @@
 //! The core of the protocol: one pure step per request on a key's register.
 //!
 //! A step takes the current register, and returns a write and a reply. The write is made durable
-//! before the reply is sent (rules 1-4).
+//! before the reply is sent (rules 1-4 in the crate's `lib.rs`).
 
 use crate::ballot::Ballot;
 use crate::message::{RegisterRequest, Reply};
@@ -67,6 +67,7 @@ fn prepare(register: &Register, ballot: Ballot) -> Step {
 
 /// Rule 2: accepts a value unless a higher ballot is promised, or an equal or higher ballot is
 /// accepted. The same value under the same ballot is a duplicate message, and gets the same reply.
+/// It also promises `next`, so that the proposer's next change needs no prepare.
 fn accept(register: &Register, ballot: Ballot, value: &RegisterValue, next: Ballot) -> Step {
     if ballot == register.accepted && !ballot.is_zero() {
         if *value == register.value {

@@ -2,10 +2,12 @@
 //!
 //! A write that a power cut or a kill interrupted was never acknowledged. But an acknowledged write
 //! whose sector the disk has lost looks the same, and a quorum that includes this acceptor may then
-//! miss a chosen value. So the acceptor is not confirmed until nothing depends on what it may have
-//! lost.
+//! miss a chosen value. So the acceptor is not *confirmed* (allowed to serve) until nothing depends
+//! on what it may have lost.
 //!
-//! If the others are an intact quorum, they make two steps that leave the acceptor lists unchanged:
+//! A *step* changes the configuration, and raises the acceptors' *fence*, so that they reject calls
+//! under earlier configurations. A *rescan* rewrites every key. If the other acceptors are an
+//! intact quorum, proposers make two steps that leave the acceptor lists unchanged:
 //!
 //! 1. The first step names the torn stores. Its fence ends the rounds that count on their promises.
 //! 2. The second step follows a rescan, which leaves each value on an accept quorum of the others.
@@ -31,8 +33,11 @@ use crate::message::AcceptorStatus;
 use crate::store_version::StoreVersion;
 
 /// The entry of [`Membership::known`] that marks a torn store, and the entry of
-/// [`Configuration::addresses`] that holds the [`TornStores`]. A store's *mark* is its version when
-/// the tail was found, so it no longer applies once the store has been admitted in a later epoch.
+/// [`Configuration::addresses`] that holds the [`TornStores`]. Both maps are keyed by acceptor ID,
+/// and this name is reserved.
+///
+/// A store's *mark* is its version when the tail was found, so it no longer applies once the store
+/// has been admitted in a later epoch.
 const ENTRY: &str = TORN_ENTRY;
 
 /// The stores that the latest step has named.
@@ -98,6 +103,7 @@ fn mark(known: &BTreeMap<AcceptorId, StoreVersion>, admitted: Epoch) -> Option<S
 }
 
 /// The next of the two steps, if one is due and an intact quorum of these `members` can make it.
+/// `now` is the active configuration.
 pub(crate) fn next_step(
     now: &Configuration,
     members: &BTreeMap<AcceptorId, AcceptorStatus>,

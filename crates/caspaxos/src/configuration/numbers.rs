@@ -1,4 +1,6 @@
-//! The cluster-wide numbers of a configuration: its feature level, index floor and restore mark.
+//! The cluster-wide numbers of a configuration, which only rise. The *feature level* enables
+//! formats that older releases cannot read. The *index floor* is a lower bound on the keys' new
+//! modified indices. The *restore mark* says whether a restore from a backup is unfinished.
 //!
 //! They are entries of [`Configuration::addresses`], under names that no acceptor can have.
 //! So they are decided, fenced and stored with the configuration, whose encoding is unchanged
@@ -10,8 +12,8 @@ use identity::{FeatureLevel, Raise, RestoreMark};
 
 use super::{AcceptorAddress, AcceptorId, Configuration, ConfigurationStep};
 
-/// The name of the feature level's entry. The scripts in `crates/acceptor-store/src/redis/lua` read
-/// it too, and the index floor.
+/// The names of the entries. The scripts in `crates/acceptor-store/src/redis/lua` also read the
+/// first two.
 const FEATURE_LEVEL: &str = "#feature-level";
 const INDEX_FLOOR: &str = "#index-floor";
 const RESTORE: &str = "#restore";

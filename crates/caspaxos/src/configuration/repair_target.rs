@@ -1,5 +1,10 @@
-//! The record of the acceptor under repair in a configuration. `repair/mod.rs` decides when
-//! to take each of its steps.
+//! The record of the acceptor under repair in a configuration, and the configuration steps of a
+//! repair. `repair/mod.rs` decides when to take each step.
+//!
+//! A repair removes an acceptor whose data is lost or stale from the prepare and accept lists,
+//! returns it to the accept list with an empty store, refills it with a *rescan* (a rewrite of
+//! every key), and returns it to the prepare list. The record is JSON under a reserved name in the
+//! configuration's address map. In this file, `now` is the active configuration.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -101,7 +106,8 @@ impl Configuration {
         before: &Configuration,
         named: &BTreeMap<AcceptorId, AcceptorAddress>,
     ) {
-        // A resumption's last step changes only the size of the prepare quorum.
+        // A resumption (a restart of the cluster from stale or torn stores) ends with a step that
+        // changes only the size of the prepare quorum. That step must not end the repair.
         let is_same = (&self.prepare.acceptors, &self.accept)
             == (&before.prepare.acceptors, &before.accept)
             && (self.prepare.size == before.prepare.size || before.resumption().is_some());

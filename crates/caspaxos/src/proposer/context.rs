@@ -1,4 +1,9 @@
-//! The state that the rounds and the tasks of a proposer share.
+//! The state that the rounds and the tasks of a proposer share, and the helpers with which they
+//! emit effects.
+//!
+//! A *round* is one attempt to read or change a key. A *task* is cluster-wide work, such as
+//! reconfiguration or garbage collection. A *rival* is another proposer that writes the same key,
+//! and a *lease* is one key's TTL.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -81,11 +86,14 @@ pub struct Context {
     /// Whether the ballot counter jumps ahead at startup
     /// ([`ballot_floor`](super::round::ballot_floor)).
     pub skips_ballots: bool,
+    /// The keys whose next change can skip its prepare.
     pub cached: Cache<CachedPromise>,
+    /// The keys on which this proposer has recently lost to a rival (`round/fairness.rs`).
     pub contests: Cache<Contention>,
     pub large_keys: LargeKeys,
+    /// The rivals that wait for their turn on each key (`round/turns.rs`).
     pub lines: Lines,
-    /// Whether the proposer has ever overheard a rival, which takes an acceptor on its node.
+    /// Whether the proposer has ever seen a rival's request, which needs an acceptor on its node.
     pub hears_rivals: bool,
     /// The last round number that was assigned.
     pub rounds: u64,

@@ -1,7 +1,10 @@
 //! The proposer's interface for TTLs, watches and restores, and for commands that a function
 //! computes. Most methods forward to the observer, the task that expires keys and serves watches
 //! (`observer/mod.rs`). A *lease* is one key's TTL. All of this needs the cluster's feature level
-//! 2.
+//! (its format version) to be at least 2.
+//!
+//! A node may run several proposers, of which the first times all TTLs. The others pass it their
+//! leases (`time_lease`), and delete the keys that it finds overdue (`expire`).
 
 use std::time::Duration;
 
@@ -129,6 +132,7 @@ impl Proposer {
         Node::from_record(key, version.record).with_ttl(ttl)
     }
 
+    /// Runs the observer and submits its commands, until it has nothing more to process.
     pub(super) fn advance_observer(&mut self) {
         while let Some(observer) = &mut self.observer
             && (observer.has_news
@@ -236,6 +240,7 @@ impl Proposer {
         clocks.sort_unstable();
         let last = clocks.len().checked_sub(1)?;
         let trusts_one = is_planted!(TrustsOneClock);
+        // Unknown clocks sort first. A majority of the clocks is at or above the lower median.
         let time = clocks[if trusts_one { last } else { last / 2 }]?;
         self.step(now, effects, |Proposer { observer, .. }| {
             if let Some(observer) = observer {

@@ -1,4 +1,5 @@
-//! A proposer's inputs (`Event`) and outputs (`Effect`).
+//! A proposer's inputs (`Event`) and outputs (`Effect`). The proposer does no I/O: its caller, the
+//! server or the simulator, passes each event to `Proposer::handle` and executes the effects.
 
 use std::time::Duration;
 

@@ -4,6 +4,9 @@
 //! because a prepare quorum intersects the accept quorum that stored the record. It is not a
 //! snapshot. A change that is still in flight may or may not appear, and may appear but never take
 //! effect. A client that needs a stronger guarantee reads the key itself.
+//!
+//! `Listing` does no I/O. Its caller sends each acceptor a `request`, and passes the pages to
+//! `on_scanned`.
 
 use std::collections::BTreeMap;
 
@@ -74,7 +77,8 @@ impl Listing {
     /// The size of a page. It is small, so that other calls do not wait long behind it.
     const PAGE_BYTES: u32 = 64 << 10;
 
-    /// Past this many buffered bytes, a `Scope::Any` listing returns a live key without a quorum.
+    /// Past this many buffered bytes, a listing that only asks whether any key may exist
+    /// (`Scope::Any`) returns a live key without a quorum.
     const AHEAD_BYTES: usize = 1 << 20;
 
     /// Starts a listing of the keys that begin with `prefix`.

@@ -28,6 +28,8 @@
 //! stale copy ([`cluster::confirmation`]), changing the configuration
 //! ([`cluster::reconfiguration`]), and removing deleted registers ([`garbage_collection`]). An
 //! optional fifth task expires keys and serves watches ([`observer`]).
+//!
+//! Rule numbers refer to the list in the crate's `lib.rs`.
 
 mod cluster;
 mod context;
@@ -74,9 +76,11 @@ use crate::proposer::event::{Effect, Event, Instant, Token};
 #[derive(Clone)]
 pub struct Proposer {
     context: Context,
+    /// The queue and the current round of each key that has pending commands.
     works: HashMap<Key, Box<Work>>,
     /// The cluster that the proposer belonged to before it started. It joins no other.
     previous_cluster: Option<ClusterId>,
+    /// The discovery of the cluster, while it runs.
     identification: Option<ClusterDiscovery>,
     /// The acceptors that await confirmation, or whose store version the others must record.
     confirmations: BTreeMap<AcceptorId, Confirmation>,
@@ -253,6 +257,8 @@ impl Proposer {
         self.step(now, effects, |proposer| proposer.take(event));
     }
 
+    /// Runs `input` at the time `now`, and then the work that it has caused. The effects are
+    /// appended to `effects`.
     fn step(&mut self, now: Instant, effects: &mut Vec<Effect>, input: impl FnOnce(&mut Self)) {
         assert!(now >= self.context.now, "time goes back");
         self.context.now = now;
@@ -331,6 +337,7 @@ impl Proposer {
 
     fn after_work(&mut self, key: &Key, is_idle: bool) {
         if is_idle && let Some(mut work) = self.works.remove(key) {
+            // If the proposer still holds a ticket for a turn on this key, let the next rival go.
             Round { key, work: &mut work, context: &mut self.context }.return_ticket(GAVE_UP);
         }
         // Compute the remaining TTLs now, before the observer drops the timers of replaced leases.

@@ -209,6 +209,8 @@ pub(crate) fn change_index(record: &Record) -> u64 {
     if record.is_live() || record.created_index > 0 { record.modified_index } else { 0 }
 }
 
+/// The action that is assumed for a record without an annotation. An annotation is stored only if
+/// there is a TTL, or the real action differs from this.
 fn implied_action(record: &Record) -> Action {
     match record.is_live() {
         false => Action::Delete,

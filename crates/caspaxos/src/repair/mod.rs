@@ -21,6 +21,13 @@
 //! If half or more of the acceptors are stale copies, no quorum is left to repair them.
 //! `Repairer::next` then restarts the cluster from the copies (`resumption.rs`), or halts. A store
 //! with a torn tail is not replaced, and returns as `torn_tail.rs` describes.
+//!
+//! A *step* changes the configuration, and raises the acceptors' *fences*, so that they reject
+//! calls under earlier configurations. A *rescan* rewrites every key. A store is *confirmed* if the
+//! others' records show that it is not a stale copy, and *intact* if it also belongs to this
+//! cluster. In the code, `now` is the active configuration, and `copies` holds the statuses of its
+//! acceptors that belong to this cluster. `is_planted!` marks deliberate bugs that only tests turn
+//! on.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -198,7 +205,8 @@ fn is_half(now: &Configuration, acceptors: &[AcceptorId]) -> bool {
 }
 
 /// The next action if half or more of the acceptors are stale, if torn stores leave no quorum that
-/// could rescan without them, or if a resumption is in progress.
+/// could rescan without them, or if a *resumption*, the restart that both cases need, is in
+/// progress.
 fn resume(now: &Configuration, copies: Statuses, stale: &[AcceptorId]) -> Option<Next> {
     let (fence, in_flight) = (newest_fence(&copies), now.resumption());
     let torn = Vec::from_iter(copies.iter().filter(|it| it.1.is_torn()).map(|it| it.0.clone()));
@@ -230,6 +238,7 @@ fn resume(now: &Configuration, copies: Statuses, stale: &[AcceptorId]) -> Option
         _ if !missing.is_empty() => {
             wait(&format!("acceptors {missing:?} do not respond, or have lost their data"))
         }
+        // Some store has not received the resumption's fence yet.
         Some(it) if copies.values().any(|copy| copy.claim.epoch < it.epoch) => {
             Next::Resume(fence, copies.into_keys().collect())
         }

@@ -26,6 +26,10 @@
 //! stale as well, no acknowledged write is lost then. So no safety copy is saved, no index is
 //! skipped and no value is ignored. If an acceptor fails during that rescan, an operator may end it
 //! early (`finish_without_self_repair`), which loses only what the torn stores have lost.
+//!
+//! A *fence* is the lowest epoch (configuration version) and age (garbage collection number) that
+//! an acceptor serves. A *rescan* rewrites every key. A *confirmed* acceptor is known not to be
+//! stale, and serves. A *torn tail* is an incomplete last write.
 
 use std::collections::BTreeMap;
 
@@ -54,6 +58,7 @@ pub(crate) fn newest_fence(copies: &BTreeMap<AcceptorId, AcceptorStatus>) -> Fen
 }
 
 /// The fence with which a cluster resumes from the stores of all its acceptors, or why it cannot.
+/// `is_from_copies` is false if stores are only torn, and none is stale.
 pub(crate) fn begin(
     copies: &BTreeMap<AcceptorId, AcceptorStatus>,
     is_from_copies: bool,
@@ -86,6 +91,7 @@ pub(crate) fn begin(
         next.raise(Raise::IndexFloor(index.saturating_add(SKIPPED_INDICES)));
     }
     next.prepare.size = next.prepare.acceptors.len();
+    // Until the rescan, a value may be held by any single acceptor.
     next.held = vec![Quorum { size: 1, ..next.prepare.clone() }];
     let digest =
         xxh3_64(&serde_json::to_vec(&(&next, &ages)).expect("they have only plain values"));

@@ -1,9 +1,11 @@
 //! Decides when the other acceptors *retire* an absent one, so that garbage collection can go on.
 //!
 //! A tombstone is removed only from all acceptors together. So while one is away, tombstones pile
-//! up on the others until they reject writes. Retiring the absent acceptor is the first step of
-//! its [repair](crate::repair). A rescan follows, and then the others are all the acceptors there
-//! are. When the retired acceptor returns, the repair continues: it is wiped and refilled.
+//! up on the others until they reject writes. Retiring the absent acceptor removes it from the
+//! configuration, as the first step of its [repair](crate::repair). A rescan (a rewrite of every
+//! key) follows, and then collection needs only the others. It shows its progress by raising the
+//! *age*, the number of the latest collection. When the retired acceptor returns, the repair
+//! continues: it is wiped and refilled.
 //!
 //! Until that refill ends, the acceptor cannot stand in for another that fails. So it is retired
 //! only if both of these hold:
@@ -72,7 +74,8 @@ impl Retirement {
         Retirement { timeout, latest: None }
     }
 
-    /// Returns the step that retires an acceptor, if one is due after this poll.
+    /// Returns the step that retires an acceptor, if one is due after this poll of `statuses`.
+    /// `now` is the active configuration.
     pub(crate) fn next_step(
         &mut self,
         time: Instant,

@@ -3,6 +3,10 @@
 //! The *fence* holds the lowest epoch (configuration version) and age (garbage collection number)
 //! that the acceptor serves. A *store version* is the epoch in which a store was admitted, with its
 //! generation. Acceptors record each other's versions, to detect a restart on a stale copy.
+//!
+//! The *generation* is a counter with a random tag, which advances as the store is reopened and
+//! used. A store is *confirmed* once the other acceptors' records show that it is not stale
+//! (`proposer/cluster/confirmation.rs`). A *step* is a change from one configuration to the next.
 
 use std::collections::BTreeMap;
 
@@ -218,6 +222,8 @@ impl Membership {
             }
             MembershipRequest::Wipe => {
                 self.cluster = None;
+                // Clear any record of a torn tail, because the data that it concerns is being
+                // removed.
                 self.note_tail(false, false);
                 // Reset the age, since the cluster that admits it next may be at a lower one.
                 (self.fence.age, self.fence.collected) = Default::default();
@@ -234,6 +240,8 @@ impl Membership {
             return Some(Reply::Behind);
         }
         let is_valid = fence.configuration.as_ref().is_none_or(Configuration::is_usable);
+        // Compare each number with the highest start that is legitimate: ages jump with each epoch,
+        // and indices jump to a configuration's index floor.
         let age = known.age.max(Age::before(known.epoch.max(carried)));
         let configurations = known.configuration.iter().chain(&fence.configuration);
         let index =

@@ -3,9 +3,10 @@
 //! [`next`] maps the active configuration to the next step. It keeps no state, so an interrupted
 //! operation continues when it is requested again, whichever tool performed the earlier steps.
 //!
-//! A configuration is *settled* if both of its lists hold the same acceptors. The only shape
-//! between two settled ones is a prepare list of odd length, and an accept list with one extra
-//! acceptor, X, which can then be added or removed. By the number of acceptors, the steps are:
+//! A configuration has two lists of acceptors: one for prepares and one for accepts. It is
+//! *settled* if both hold the same acceptors. The only shape between two settled ones is a prepare
+//! list of odd length, and an accept list with one extra acceptor, X, which can then be added or
+//! removed. By the number of acceptors, the steps to add X (first two rows) and to remove X are:
 //!
 //! ```text
 //! odd  -> even   accept list + X, quorum n/2+1; rescan; prepare list + X, same quorum
@@ -236,7 +237,8 @@ impl Operation {
         }
     }
 
-    /// The step that ends the repair of the acceptor to remove, if that has left the lists already.
+    /// A repair takes its acceptor out of both lists for a while. If the operation removes that
+    /// acceptor meanwhile, this returns the step that ends the repair without it.
     fn abandon_repair(&self, lists: &Lists) -> Result<Option<NextLists>, PlanError> {
         let (Operation::Shrink(old) | Operation::Replace { old, .. }) = self else {
             return Ok(None);

@@ -27,6 +27,9 @@
 //!
 //! An acceptor that loses its disk while the first admissions are in flight may get another cluster
 //! ID. The nodes then log both IDs, and the operator must empty that acceptor again.
+//!
+//! A *nonce* is the random ID of an acceptor's store, and to *admit* an acceptor is to make its
+//! empty store a member. In the code, to *found* a cluster is to bootstrap it.
 
 use std::time::Duration;
 
@@ -126,9 +129,12 @@ impl ClusterDiscovery {
                     context.effects.push(Effect::Seeks(newest.clone()));
                     self.ask(context);
                 }
+                // `missing` lists the acceptors to admit. `is_known` means that a quorum already
+                // belongs to the cluster, so the proposer need not wait for those admissions.
                 let (cluster, missing, is_known) = match self.answers.find().ok()? {
                     DiscoveryResult::Belongs(cluster, missing) => (cluster, missing, true),
                     DiscoveryResult::Founds(cluster) if !self.may_found(cluster) => {
+                        // All stores were empty once. Ask them all again before bootstrapping.
                         *self = ClusterDiscovery::start(None, context);
                         self.candidate = Some(cluster);
                         return None;

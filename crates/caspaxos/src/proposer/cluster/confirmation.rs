@@ -1,9 +1,10 @@
 //! How proposers confirm that an acceptor has not restarted on a stale copy of its store.
 //!
-//! An acceptor that comes back with an older copy of its store has forgotten
-//! what it promised and accepted since, as one that answers before its writes
-//! are durable would (rule 3). So each store has a
-//! [generation](identity::generation), which the other acceptors record and use to detect a copy.
+//! An acceptor that comes back with an older copy of its store has forgotten what it promised and
+//! accepted since, which breaks consensus. So each store has a [generation](identity::generation),
+//! a counter that the other acceptors record and use to detect a copy. A *store version* is that
+//! generation with the epoch in which the store was admitted, and a *claim* is the version that a
+//! store reports. The request `Note` asks an acceptor to record it.
 //!
 //! An acceptor serves nobody until it is confirmed. A proposer that learns of this asks all other
 //! acceptors to record its store version, and confirms it once they all have. Acceptors that stay

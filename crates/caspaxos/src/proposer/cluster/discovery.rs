@@ -1,4 +1,10 @@
-//! Deduces from the acceptors' statuses which cluster they belong to.
+//! Deduces from the acceptors' statuses which cluster they belong to, or that a new one may be
+//! bootstrapped. `bootstrap.rs` collects the statuses for a starting proposer, and explains the
+//! rules.
+//!
+//! A new cluster's ID is derived from its configuration and its stores' *nonces* (random IDs). So a
+//! store that has been replaced since bootstrap leads to a different ID, which is how data loss is
+//! distinguished from an unfinished bootstrap.
 
 use std::collections::BTreeMap;
 
@@ -75,7 +81,8 @@ impl StatusResponses {
     /// Determines the cluster, or explains why the statuses do not identify one.
     pub(crate) fn find(&self) -> Result<DiscoveryResult, Unidentified> {
         self.check_stores()?;
-        // A torn store knows its cluster as well as any other.
+        // After a power cut, the prepare quorum may be raised to all acceptors for a while. Use the
+        // normal quorum, because a store that has lost its last write still knows its cluster.
         let configuration = self.newest().trusting_torn_stores();
         let mut members: BTreeMap<ClusterId, Vec<AcceptorId>> = BTreeMap::new();
         for (id, status) in &self.by_acceptor {
@@ -140,6 +147,7 @@ impl StatusResponses {
         if silent.is_empty() { Ok(()) } else { Err(Unidentified::Silent(silent)) }
     }
 
+    /// Checks that no two acceptors report the same store.
     fn check_stores(&self) -> Result<(), Unidentified> {
         for (index, (one, status)) in self.asked().enumerate() {
             let mut before = self.asked().take(index);

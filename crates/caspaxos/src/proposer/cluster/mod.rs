@@ -25,10 +25,11 @@ use crate::proposer::error::{Failure, ReconfigurationError};
 use crate::proposer::event::{CommandId, Effect, Instant, Token};
 use crate::store_version::StoreClaim;
 
-/// The owner of a reply or a timer that does not belong to a round.
+/// The owner of a reply or a timer that does not belong to a round. `Identification` discovers the
+/// cluster, `Sweeping` is garbage collection, and `Observer` expires keys and serves watches.
 pub enum Task {
     Identification,
-    /// The confirmation of this acceptor.
+    /// The check that this acceptor's store is not a stale copy.
     Confirmation(AcceptorId),
     Reconfiguration,
     Sweeping,
@@ -123,8 +124,10 @@ impl Proposer {
         context.has_written |=
             configuration.is_some() || fence.collected.watermark_since().is_some();
         if is_older {
-            // Removed registers have no lineage, so writes tried on them fail as unknown. Any
-            // register may be gone, unless all the ages that were missed are watermarks.
+            // A removed register has no lineage (its record of recent changes), so writes tried on
+            // it fail as unknown. Any register may be gone, unless all the missed ages are
+            // *watermarks*: collections that only raise a bound on ballots, and allow removals
+            // several ages later.
             let since = fence.collected.watermark_since();
             let is_next = fence.age.0 == context.age.0 + 1;
             if since.is_none_or(|since| !is_next && since > context.age) {
@@ -135,7 +138,7 @@ impl Proposer {
             }
             if since.is_some() {
                 // Count the new watermarks (`proposer/garbage_collection/mod.rs`), but not the jump
-                // in age between epochs.
+                // in age between epochs. Each epoch's ages start at a multiple of 2^32.
                 let count = (fence.age.0 - context.age.0).min(fence.age.0 % (1 << 32));
                 let works = self.works.iter_mut().filter(|(key, _)| !key.is_reserved());
                 works.for_each(|(_, work)| work.waiting.note_watermarks(count));
@@ -223,6 +226,8 @@ impl Proposer {
         deadline: Instant,
     ) {
         let context = &mut self.context;
+        // If the step gives up waiting for all acceptors after a power cut, use the normal prepare
+        // quorum to decide it.
         context.configuration.heed_waiver(&mut step);
         let wanted = match is_planted!(HidesValues) {
             true => context.configuration.unchecked_after(step),
@@ -317,7 +322,8 @@ impl Proposer {
         }
     }
 
-    /// Starts announcing an acceptor's store version to the others, and confirming it if necessary.
+    /// Starts announcing an acceptor's store version (`claim`) to the others. Unless `is_confirmed`
+    /// says that the acceptor already serves, the task also confirms it.
     fn make_sure_of(&mut self, acceptor: &AcceptorId, claim: StoreClaim, is_confirmed: bool) {
         let is_in_progress = self.confirmations.get(acceptor).is_some_and(|known| {
             // Start over if a confirmed acceptor is unconfirmed again, as after a missed step.

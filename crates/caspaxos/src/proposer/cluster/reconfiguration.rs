@@ -14,6 +14,9 @@
 //! A proposer that finds a different step already decided finishes that step first, from its
 //! beginning. So a step whose proposer crashed is not lost, and a configuration that could not
 //! serve is not activated.
+//!
+//! An *epoch* is a configuration's version. A *fence* is the lowest epoch and age (garbage
+//! collection number) that an acceptor serves. A *newcomer* is an acceptor that the step adds.
 
 use std::time::Duration;
 
@@ -166,6 +169,9 @@ impl Reconfiguration {
         self.progress()
     }
 
+    /// The requests of the admission stage. Each newcomer is first asked for its status, which has
+    /// its store's random ID (nonce). The old acceptors are then asked for the configuration
+    /// register, and only after a quorum of them has replied is that store admitted.
     fn admission_requests(&self, context: &Context) -> Vec<(&AcceptorId, Request)> {
         let newcomers = self.newcomers().filter_map(|id| {
             let Some(nonce) = self.admission.nonce(id) else { return Some((id, Request::Status)) };

@@ -20,6 +20,9 @@
 //!
 //! Keys are independent, and every step can be lost or repeated: a lost message leaves one key for
 //! the next sweep.
+//!
+//! This file handles the replies, and `steps.rs` starts both steps. `is_planted!` marks deliberate
+//! bugs that only tests turn on.
 
 mod steps;
 
@@ -44,10 +47,13 @@ struct PendingWatermark {
     id: CommandId,
     round: u64,
     fence: Fence,
+    /// How old an earlier watermark must be before it becomes due.
     retain: Duration,
+    /// The acceptors that have raised their age for this watermark.
     aged: Vec<AcceptorId>,
 }
 
+/// What the acceptors have reported about one key of a sweep.
 #[derive(Clone, Debug, Default)]
 struct Item {
     /// The ballot that each acceptor has accepted.
@@ -208,6 +214,7 @@ impl GarbageCollection {
                 if item.removed.len() < all {
                     return false;
                 }
+                // The key is gone from all acceptors. `Leave` then only ends the work on it.
                 sweep.collected.removed += 1;
                 sweep.collected.left -= 1;
                 Verdict::Leave

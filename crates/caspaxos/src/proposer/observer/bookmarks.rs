@@ -1,9 +1,11 @@
-//! Tells which state of a directory a client knows, from the index at which it waits.
+//! Works out which state of a directory a watching client knows, from the index at which it waits.
+//! `watch_start.rs` uses this to resume the watch.
 //!
-//! etcd's clients resume from an index, but here each key counts its own, so an event's index can
-//! stand for many states. It identifies one only on the connection that carried the event. The
-//! index of a listing is not a key's index: its low bits are a *tag*, a hash of the listed state
-//! that is the same on every node. Any other index identifies nothing.
+//! etcd's v2 clients resume from a cluster-wide index. On CASPaxos each key counts its own index,
+//! so an event's index can stand for many states. It identifies one only on the connection that
+//! carried the event, so a *bookmark* records it for that connection. A listing gets a synthetic
+//! index instead: its low bits are a *tag*, a hash of the listed state that is the same on every
+//! node. Any other index identifies nothing.
 
 use std::sync::Arc;
 
@@ -17,7 +19,8 @@ use crate::register::annotation::Version;
 
 const SNAPSHOT_BYTES: usize = 16 << 20;
 const BOOKMARK_BYTES: usize = 8 << 20;
-/// A tagged index fits a signed 32-bit integer while the keys' indices are below this.
+/// The modulus of tags. A tagged index fits a signed 32-bit integer while the keys' indices are
+/// below this.
 const TAGS: u64 = 1 << 30;
 
 /// Tags are even, because clients wait at a listing's index or at its successor.
@@ -25,7 +28,8 @@ fn tag(number: u64) -> u64 {
     (number % TAGS) & !1
 }
 
-/// The index that stands for a state. It is above `highest`, the highest index of its keys.
+/// The index that stands for a state: its tag plus the next multiple of `TAGS` above `highest`, the
+/// highest index of its keys.
 pub fn index_of(state: &State, highest: u64) -> u64 {
     (highest | (TAGS - 1)).saturating_add(1 + tag(state.digest.sum))
 }
@@ -43,7 +47,8 @@ pub struct Listed {
     pub index: u64,
 }
 
-/// What a connection has carried of a directory since its last watch of it began.
+/// The last listing and the last event of a directory that were sent on a connection, since the
+/// connection's last watch of that directory began.
 #[derive(Clone, Default)]
 struct Bookmark {
     listing: Option<Arc<State>>,
@@ -55,6 +60,7 @@ struct Bookmark {
 pub struct Bookmarks {
     /// Recent listings by directory and tag, each with its `Digest::sum` and its keys in order.
     snapshots: Recent<(SmolStr, u64), (u64, Vec<Listed>)>,
+    /// The bookmarks, by directory and connection ID.
     by_connection: Recent<(SmolStr, u64), Bookmark>,
 }
 

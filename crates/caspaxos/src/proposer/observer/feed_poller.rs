@@ -2,6 +2,9 @@
 //! dropped. A `Follower` reads one feed of one acceptor, and `FeedPoller` drives them all. Each
 //! acceptor has a feed for keys with a TTL and one for all keys. Their entries are *hints*:
 //! accepted versions, which may not be chosen. A *round* here is a call's sequence number.
+//!
+//! A feed is a bounded list of an acceptor's recent accepts. `Coverage::Leased` selects the feed
+//! for expiry, and `Coverage::All` the feed for watches. A `Scope` is a watched key or subtree.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -44,6 +47,7 @@ pub enum Demand {
 struct Follower {
     acceptor: AcceptorId,
     coverage: Coverage,
+    /// Where the next poll continues; `None` until the first reply.
     position: Option<FeedPosition>,
     /// When the feed was last polled; `None` makes the next poll due immediately.
     polled_at: Option<Instant>,
@@ -79,6 +83,7 @@ impl FeedPoller {
         FeedPoller { settings, followers: Vec::new(), calls: BTreeMap::new() }
     }
 
+    /// Starts following both feeds of each acceptor from scratch, and forgets the calls in flight.
     pub fn reset(&mut self, configuration: &Configuration) {
         let followers = configuration.acceptors().flat_map(|acceptor| {
             [Coverage::Leased, Coverage::All].map(|coverage| Follower {
@@ -191,6 +196,8 @@ impl FeedPoller {
         (!follower.is_polling).then_some(due)
     }
 
+    /// Handles a reply, which is `None` if none will come. A failed call delays the follower's next
+    /// one, though only briefly if it was fenced: the proposer then has the newer fence.
     pub fn on_reply(
         &mut self,
         round: u64,
@@ -229,6 +236,7 @@ impl Follower {
                 if self.coverage == Coverage::All {
                     return Some(FeedUpdate::Gap);
                 }
+                // The feed of TTLs has dropped entries, so scan all keys with a TTL.
                 self.queued.insert(Scope::Tree("".into()), None);
                 Some(FeedUpdate::Hints(self.coverage, Vec::new()))
             }

@@ -2,6 +2,9 @@
 //!
 //! A quorum read usually shows the hinted index. If it shows a lower one, the value could still
 //! become chosen later without another hint, so a prepare and an accept settle the question.
+//!
+//! A key with an unresolved hint is *in doubt*. The reads are ordinary rounds of the proposer,
+//! which report the chosen values to the *mirror*, its copy of the watched keys (`mirror.rs`).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -49,7 +52,9 @@ impl UnverifiedKey {
 pub struct Learner {
     settings: ObserverSettings,
     doubts: BTreeMap<Key, UnverifiedKey>,
+    /// The keys in doubt that have no command in flight, by when their next one is due.
     queue: BTreeSet<(Instant, Key)>,
+    /// The keys of the commands in flight, by command ID.
     running: BTreeMap<u64, Key>,
 }
 
@@ -121,6 +126,7 @@ impl Learner {
             }
             let (_, key) = self.queue.pop_first()?;
             let doubt = self.doubts.get_mut(&key).expect("a queued key is in doubt");
+            // `reports_all` is false when the mirror is empty, so that nobody needs the read.
             if doubt.has_reached(doubt.hinted) || !context.reports_all {
                 self.doubts.remove(&key);
                 continue;

@@ -1,6 +1,11 @@
 //! The *mirror*: an in-memory copy of the chosen versions of all watched keys, with the recent
 //! changes of watched directories. Watchers read their events from it.
 //! A `View` is the state of one watched scope, and a *fingerprint* is a hash of one key's version.
+//!
+//! A directory's *digest* is the sum of its live keys' fingerprints, so the fingerprint of an
+//! absent key is 0. A watcher holds the digest that it has seen, and follows the recorded changes
+//! from there to the current digest. A key's *written index* is the index of its last change other
+//! than a TTL refresh.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
@@ -106,6 +111,7 @@ pub struct Mirror {
     /// Maps a view's ID and a past digest to the change that followed. Entries are dropped oldest
     /// first, so a chain that starts at a remaining entry still reaches the current state.
     history: Recent<(u64, u64), Transition>,
+    /// The deleted keys, oldest first. Past `MAX_TOMBSTONES`, the oldest leave `keys`.
     tombstones: VecDeque<Key>,
     /// Counts the views of trees by the length of their names, to skip most lookups.
     tree_lengths: BTreeMap<usize, usize>,
@@ -135,6 +141,8 @@ impl Mirror {
         scopes.filter(|scope| self.views.contains_key(scope))
     }
 
+    /// Starts mirroring a scope, from the keys that other views have already loaded. `id` must be
+    /// unique, because it keys the view's history.
     pub fn open(&mut self, scope: &Scope, id: u64, now: Instant) {
         let known = || scope.select(&self.keys);
         let state = match scope {
@@ -158,6 +166,7 @@ impl Mirror {
         self.views.insert(scope.clone(), view);
     }
 
+    /// Stops mirroring a scope, and drops the keys that no other view covers.
     pub fn close(&mut self, scope: &Scope) -> Option<View> {
         let view = self.views.remove(scope)?;
         if let Scope::Tree(name) = scope {
@@ -228,6 +237,7 @@ impl Mirror {
         self.history.insert((self.views[scope].id, from.sum), transition, bytes);
     }
 
+    /// The change that followed the state `from`, if it is still recorded.
     pub fn transition(&self, view: &View, from: &State) -> Option<&Transition> {
         self.history.get(&(view.id, from.digest.sum))
     }

@@ -5,6 +5,9 @@
 //!                                        └▶ learning ─▶ quorum read ─▶ mirror ─▶ watching
 //! ```
 //!
+//! In the diagram, `following` is the `FeedPoller`, `learning` the `Learner`, and `watching` the
+//! `Watchers`.
+//!
 //! A *feed* lists an acceptor's recent accepts as *hints*, and the *mirror* is the proposer's copy
 //! of the watched keys. Every chosen value is in the feed or the registers of some acceptor of each
 //! prepare quorum, so following a prepare quorum misses none. Hints only cause work: keys are
@@ -172,6 +175,7 @@ impl Observer {
     }
 
     /// Whether the observer has yet to start following the feeds of the active configuration.
+    /// Acceptors have feeds only above the base feature level (the cluster's format version).
     pub(crate) fn is_behind(&self, context: &Context) -> bool {
         // The feature level is slow to look up, so until feeds are followed, do it only on news.
         self.epoch.map_or(self.has_news, |epoch| epoch != context.configuration.epoch)

@@ -1,9 +1,10 @@
 //! Decides where a watch starts, from the index or cursor that its client has last seen.
 //!
-//! A watch of a directory waits only if its client is current. It starts from the state that a
-//! cursor or an index identifies (`bookmarks.rs`), and gets the changes from that state to the
-//! current one in the *mirror*, the proposer's copy of the watched keys. If the state is unknown,
-//! or those changes cannot be derived, the client must list again.
+//! On CASPaxos, each key counts its own index, and changes to different keys have no order. So a
+//! watch of a directory starts from the state that a cursor or an index identifies
+//! (`bookmarks.rs`), and gets the changes from that state to the current one in the *mirror*, the
+//! proposer's copy of the watched keys. If the state is unknown, or those changes cannot be
+//! derived, the client must list again.
 //!
 //! A *fingerprint* is a hash of one version of a key. A directory's *digest* is the sum of its
 //! keys' fingerprints, with a partial sum for each *bucket* of keys (`cursor.rs`). A key's *written
@@ -113,6 +114,7 @@ impl WatchStart<'_> {
                     state => state,
                 }
             }
+            // Index 1 asks for all changes, so start from the empty directory.
             Since::Index(1) => Some(State::new(Digest::empty(name), self.context.age)),
             &Since::Index(wait_index) => {
                 let guesses = is_planted!(GuessesWatcherIsCurrent);
@@ -145,6 +147,8 @@ impl WatchStart<'_> {
         let kept = self.context.keeps_tombstones_since()..=self.context.age;
         let has_tombstones =
             kept.contains(&from.age) && !self.mirror.views[self.scope].lacks_tombstones;
+        // Compare with the client's listing if this node has it. Otherwise send every key that may
+        // differ, which includes all deletes only if no tombstone has been dropped since.
         let changes = match self.bookmarks.snapshot(&self.watch.name, from) {
             _ if !self.is_current => return false,
             Some(listed) => self.changes_since(listed),

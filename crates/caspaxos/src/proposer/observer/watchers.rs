@@ -49,7 +49,9 @@ struct Watcher {
 /// Holds a watch back until the mirror has everything that was chosen before it arrived.
 #[derive(Clone)]
 struct Barrier {
+    /// The proposer's call number when the watch arrived. Only later polls of the feeds count.
     round: u64,
+    /// The latest garbage collection that the proposer knew of then.
     age: Age,
     arrived_at: Instant,
     /// The keys to read, with their hinted indices; `None` until a prepare quorum has reported.
@@ -95,6 +97,8 @@ impl Watchers {
         }
     }
 
+    /// Adds a watcher. It starts immediately if the mirror can decide where, and otherwise waits at
+    /// a `Barrier`.
     pub fn add(
         &mut self,
         id: WatcherId,
@@ -167,6 +171,8 @@ impl Watchers {
         }
     }
 
+    /// Handles an acceptor whose change feed has dropped hints, by scanning all watched scopes
+    /// there.
     pub(crate) fn on_gap(&mut self, at: &AcceptorId, feeds: &mut FeedPoller, context: &Context) {
         if is_planted!(IgnoresFeedGaps) {
             return;

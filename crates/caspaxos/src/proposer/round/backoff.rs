@@ -1,4 +1,8 @@
 //! Back-off, round timeouts and round-trip estimates, which let competing proposers make progress.
+//!
+//! A *rival* is another proposer that writes the same key, and a round is *contended* if an
+//! acceptor has reported a rival's higher ballot. Rule numbers refer to the list in the crate's
+//! `lib.rs`.
 
 use std::time::Duration;
 
@@ -49,7 +53,8 @@ impl Round<'_> {
         self.wait();
     }
 
-    /// Abandons the round. Its ballot is never reused, and late replies are ignored (rule 7).
+    /// Abandons the round, and retries immediately or after a pause. Its ballot is never reused,
+    /// and late replies are ignored (rule 7).
     pub(crate) fn back_off(&mut self) {
         self.context.counts.given_up += 1;
         if self.work.is_contended {
@@ -66,17 +71,20 @@ impl Round<'_> {
             self.work.phase = Phase::Idle;
             return;
         }
-        // The reads have not failed, so they need not become a write.
+        // A prepare that ran ahead of an expected write has failed. The reads that arrived
+        // meanwhile have not, so they need not become a write, as reads do after a failure.
         let was_ahead = matches!(self.work.phase, Phase::Preparing { is_ahead: true, .. });
         if was_ahead && self.work.waiting.are_reads() {
             return self.begin();
         }
         let mut drawn = self.draw_backoff();
         match self.work.awaits_confirmation && !self.work.is_contended {
-            // An acceptor awaits confirmation. Counting a failure would turn a read into a write.
+            // An acceptor is being checked for a stale store. Counting a failure would turn a read
+            // into a write.
             true => drawn = self.context.settings.longest_backoff / 4,
             false => self.work.failures += 1,
         }
+        // A proposer with a ticket (`turns.rs`) waits for its turn instead of a random time.
         if self.retries_in_line() {
             return self.begin_change();
         }

@@ -1,5 +1,6 @@
-//! Tracks the keys with large values: how long their phases take, and which rival is writing them.
-//! `yielding.rs` uses this to avoid aborting slow transfers.
+//! Tracks the keys with large values: how long their phases (reads, prepares and accepts) take, and
+//! whether a *rival*, another proposer, is writing them. A prepare aborts a rival's accept that is
+//! still in transit, so `yielding.rs` uses this record to wait instead.
 
 use std::time::Duration;
 

@@ -1,4 +1,9 @@
-//! The tickets of the rivals that wait for their turn on a key, as one proposer has overheard them.
+//! The tickets of the *rivals* (other proposers) that wait for their turn on a key, as this
+//! proposer has seen them arrive at its node's acceptor.
+//!
+//! A proposer that keeps losing a key takes a numbered *ticket*, and the others pause while a lower
+//! ticket is out (`turns.rs`). A ticket is a `Ballot` whose counter is the ticket's number. A rival
+//! returns its ticket by sending one with the number `DONE` or `GAVE_UP`.
 
 use std::time::Duration;
 
@@ -34,7 +39,7 @@ struct Rival {
 #[derive(Clone, Default)]
 struct Line {
     rivals: Vec<Rival>,
-    /// The highest number so far. Reusing a lower one would pass rivals that are not heard yet.
+    /// The highest number so far. A lower one could overtake rivals whose tickets have not arrived.
     last_number: u64,
 }
 
@@ -89,7 +94,7 @@ impl Lines {
         });
     }
 
-    /// Draws a number above all that the key's line has had.
+    /// Returns a ticket number above all that the key's line has had.
     pub fn next_number(&mut self, key: &Key) -> u64 {
         self.update(key, |line| {
             line.last_number = line.last_number.max(URGENT).saturating_add(1);

@@ -4,6 +4,11 @@
 //!
 //! A cached promise is discarded if its round does not complete, because the proposer could
 //! otherwise propose two values under one ballot, as Gryadka JS can after a timeout.
+//!
+//! A *cached promise* is a ballot that a prepare quorum has already promised, along with the
+//! previous accept. A *rival* is another proposer that writes the same key. The submodules
+//! `fairness`, `turns` and `yielding` only decide how long to wait for rivals, and do not affect
+//! safety. Rule numbers refer to the list in the crate's `lib.rs`.
 
 mod ahead;
 mod backoff;
@@ -92,6 +97,8 @@ impl Round<'_> {
         self.pause(PAUSE);
     }
 
+    /// Begins a write with an accept under the cached promise, or else with a prepare, unless a
+    /// rival goes first.
     pub(super) fn begin_change(&mut self) {
         if self.wait_in_line() {
             return;
@@ -145,7 +152,8 @@ impl Round<'_> {
         self.return_ticket(line::DONE);
     }
 
-    /// Sends a phase's request. Reads and prepares may go to a quorum only; accepts go to all.
+    /// Sends a phase's request. Reads and prepares may go to a quorum only. Accepts go to all, but
+    /// the calls outside that quorum may wait to share a batch (`may_wait`).
     fn start(&mut self, request: RegisterRequest) {
         let Round { key, work, context } = self;
         let accepts = matches!(request, RegisterRequest::Accept { .. });
@@ -298,11 +306,13 @@ impl Round<'_> {
                 false => std::mem::take(value),
             };
             if *is_ahead {
-                // Begin anew, so that a read that has arrived meanwhile does not become a write.
+                // This prepare ran ahead of its write. Cache the promise and begin again, so that a
+                // read that has arrived meanwhile does not become a write.
                 context.cached.insert(key.clone(), CachedPromise { ballot, value: base });
                 return self.begin();
             }
             self.note_phase_time(true);
+            // Do not send a large value over a slow link if a higher ballot is already promised.
             if self.is_outbid(ballot) {
                 self.work.is_contended = true;
                 return self.back_off();

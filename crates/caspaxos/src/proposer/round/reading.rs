@@ -1,4 +1,4 @@
-//! Reads that write nothing (rule 10).
+//! Reads that write nothing (rule 10 in the crate's `lib.rs`).
 //!
 //! A read succeeds if a prepare quorum replies and an accept quorum holds the newest value.
 //! Otherwise it needs a *write-back*: a prepare and an accept that store the newest value again.

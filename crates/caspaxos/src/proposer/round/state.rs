@@ -1,4 +1,8 @@
-//! The state of the work on one key, and of its round.
+//! A proposer's state for one key with pending commands (`Work`), and the phase of its current
+//! round. `round/mod.rs` has the transitions.
+//!
+//! A *round* is one attempt to read or change the key, and a *rival* is another proposer that
+//! writes the same key. Rule numbers refer to the list in the crate's `lib.rs`.
 
 use kv::Outcome;
 use smallvec::SmallVec;
@@ -38,7 +42,8 @@ pub enum Phase {
         /// Whether the phase began before any command was waiting (`ahead.rs`).
         is_ahead: bool,
     },
-    /// Phase two. `outcomes` has the results of the commands at the front of the queue, in order.
+    /// Phase two. `next` is the ballot that the accept also asks to have promised. `outcomes` has
+    /// the results of the commands at the front of the queue, in order.
     Accepting {
         next: Ballot,
         value: RegisterValue,
@@ -112,10 +117,11 @@ impl Work {
 pub struct Turn {
     /// When the proposer began trying to complete a round.
     pub wanted_since: Option<Instant>,
-    /// The number of its ticket.
+    /// The number of its ticket, which is its position in the key's line of waiting proposers.
     pub ticket: Option<u64>,
     /// When the ticket was last sent. After an accept, it is kept unsent in case that fails.
     pub announced_at: Option<Instant>,
+    /// How many rounds it has lost while holding the ticket.
     pub lost_rounds: u32,
 }
 

@@ -43,6 +43,7 @@ impl Proposer {
         let expires_at = self.context.now + self.context.settings.round_timeout * 3 / 2;
         let phase_time = self.context.lines.note(&key, by, expires_at);
         self.at_work(&key, |round| {
+            // A number below `URGENT` means that the rival has returned its ticket.
             if by.counter < URGENT && matches!(round.work.phase, Phase::BackingOff) {
                 // The pause keeps the next prepare from overtaking the rival's accept.
                 round.pause(phase_time.min(round.context.settings.round_timeout) / 8);
@@ -62,7 +63,8 @@ impl Round<'_> {
         };
         let first = self.rival_tickets().into_iter().filter(is_ahead).min();
         let first = first.filter(|_| !self.work.waiting.cannot_wait());
-        // Repeat a waiting ticket seldom, because a congested link would replay it for long.
+        // Repeat a waiting ticket rarely, because on a congested link the copies would queue up and
+        // keep arriving long afterwards.
         let repeats_at = |sent_at| sent_at + self.context.settings.round_timeout / 2;
         let is_due =
             self.work.turn.announced_at.is_none_or(|it| self.context.now >= repeats_at(it));
@@ -83,7 +85,8 @@ impl Round<'_> {
         let Round { key, work, context } = self;
         let waited = context.now - work.turn.wanted_since.unwrap_or(context.now);
         let is_overdue = waited + context.distance() >= context.settings.longest_backoff;
-        // A proposer without a quorum would waste its turn, and one that hears nobody has none.
+        // A proposer without a quorum would waste its turn. One that has never seen a rival's
+        // request cannot see their tickets either, so it cannot take part.
         if !is_overdue || !context.hears_rivals || context.is_cut_off() {
             return;
         }

@@ -11,6 +11,11 @@
 //! A client's command does not wait for the timer of an overdue key: the delete joins its round.
 //! A proposer that restarts takes over the time that its peers have counted ([`countdowns`]).
 //! A lease with an absolute deadline also ends by the clocks of a majority ([`deadlines`]).
+//!
+//! Leases are learned from this proposer's own rounds, and from *hints*: acceptors' reports of
+//! values that they have accepted, which may never be chosen. Every proposer times every lease, but
+//! the lease's writer gets a head start. `is_planted!` marks deliberate bugs that only tests turn
+//! on.
 
 mod countdowns;
 mod deadlines;
@@ -46,6 +51,7 @@ const WINDOW: RangeInclusive<usize> = 16..=8192;
 /// When deletes queue up, leases that other proposers wrote rank as if they were due this much
 /// later. Otherwise all proposers would compete for the same keys.
 const OWN_LEAD: Duration = Duration::from_secs(2);
+/// The most versions of one key that are tracked at a time.
 const MAX_CANDIDATES: usize = 8;
 const ENDED_BYTES: usize = 2 << 20;
 
@@ -95,6 +101,7 @@ impl Candidate {
     }
 }
 
+/// The expiry state of one key.
 #[derive(Clone, Default)]
 struct Tracked {
     /// The versions that are or may become current, ordered by index.
@@ -151,6 +158,7 @@ pub struct Expiry {
     /// Two queues: timers for other proposers' leases, then timers for this proposer's leases.
     timers: [BTreeSet<(Instant, Key)>; 2],
     deadlines: Deadlines,
+    /// The deletes in flight, by command ID.
     running: BTreeMap<u64, (Key, Lease)>,
     /// Limits `running`. It grows with each delete that succeeds, and shrinks with each that fails.
     window: usize,
@@ -166,6 +174,7 @@ impl Expiry {
         Expiry { settings, keys, timers, deadlines, running, window, ended, expired: 0 }
     }
 
+    /// How many keys are tracked, and how many this proposer has expired.
     pub fn counts(&self) -> (u64, u64) {
         (self.keys.len() as u64, self.expired)
     }
@@ -219,6 +228,8 @@ impl Expiry {
         candidates.for_each(|candidate| candidate.holders = 0);
     }
 
+    /// Starts timing a version that an acceptor has reported. It counts as chosen once an accept
+    /// quorum has reported it under the same ballot.
     pub(crate) fn on_hint(&mut self, from: &AcceptorId, hint: Hint, context: &mut Context) {
         let Hint { key, accepted, index, lease } = hint;
         let Some(new) = self.candidate(&key, index, lease, context) else { return };

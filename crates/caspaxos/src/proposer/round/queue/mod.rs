@@ -1,6 +1,10 @@
 //! The commands that wait on one key, and when they fail without a round.
 //!
 //! `pending.rs` has a single command, and `proposal.rs` turns the queue into a round's new value.
+//!
+//! A command has been *tried* if an accept with its change was sent. It may then still take effect,
+//! so it can fail only with an unknown outcome. `is_planted!` marks deliberate bugs that only tests
+//! turn on.
 
 mod pending;
 mod proposal;
@@ -74,15 +78,17 @@ impl CommandQueue {
         is_unchanged
     }
 
-    /// Whether a command refreshes a TTL, or comes from the proposer itself, as an expiry does.
+    /// Whether a command refreshes a TTL, or comes from the proposer itself, as an expiry does. The
+    /// proposer then skips its short wait for a rival proposer (`fairness.rs`).
     pub(crate) fn has_urgent(&self) -> bool {
         self.commands.iter().any(|pending| {
             !matches!(pending.requester, Requester::Client(_)) || pending.lifetime().is_refresh()
         })
     }
 
-    /// Whether a command renews a TTL, expires the key or decides a reconfiguration. Unlike
-    /// `has_urgent`, it leaves out the reads for watches, which never cease on a hot key.
+    /// Whether a command renews a TTL, expires the key or decides a reconfiguration. Such a command
+    /// does not wait for other proposers' turns (`turns.rs`). Unlike `has_urgent`, this leaves out
+    /// the reads for watches, which never cease on a hot key.
     pub(crate) fn cannot_wait(&self) -> bool {
         self.commands.iter().any(|pending| {
             matches!(pending.requester, Requester::Reconfiguration)
@@ -164,7 +170,8 @@ impl CommandQueue {
         self.fail(|pending| !pending.is_untried(), context);
     }
 
-    /// Adds `count` garbage collection watermarks to the tally of each command that was tried.
+    /// Adds `count` watermarks (steps of garbage collection) to the tally of each command that was
+    /// tried. After too many, the register that would show the command's fate may be gone.
     pub(crate) fn note_watermarks(&mut self, count: u64) {
         let tried = self.commands.iter_mut().filter(|pending| !pending.is_untried());
         tried.for_each(|pending| pending.watermarks = pending.watermarks.saturating_add(count));

@@ -2,6 +2,10 @@
 //!
 //! An *attempt* is a command's change in an accept that was sent. If that round fails, the next one
 //! looks the attempt up in the value's `Lineage`, so that no command is applied twice.
+//!
+//! A *lease* is a key's TTL, and an *annotation* stores it with the kind of the key's last change.
+//! The *observer* is the proposer's task that expires keys and serves watches. `is_planted!` marks
+//! deliberate bugs that only tests turn on.
 
 use identity::{RestoreMark, is_planted};
 use kv::v2::Action;
@@ -152,6 +156,8 @@ impl Pending {
         self.leases = is_wanted.then(|| Box::new(Leases { before, after, ..Leases::default() }));
     }
 
+    /// Applies the command to `current` as the change with this modified index and ballot, and
+    /// updates `current` if the record has changed.
     pub(super) fn apply(&mut self, current: &mut Version, index: u64, ballot: Ballot) -> Outcome {
         let (command, before) = (&self.submission.command, current.lease());
         let is_current = |lease: &Lease| match before {
@@ -205,6 +211,7 @@ impl Pending {
         self.attempts.is_empty() && !self.is_remembered
     }
 
+    /// The error for a command that ends without an outcome.
     pub(super) fn failure(&self, context: &Context) -> Failure {
         match context.full_quorum() {
             _ if !self.is_untried() => Failure::Unknown,
