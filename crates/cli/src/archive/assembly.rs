@@ -1,4 +1,12 @@
-//! Turns a point of an archive into a temporary backup, which an ordinary restore reads.
+//! Builds a temporary backup of an archive's state at a time or revision, which an ordinary restore
+//! then reads.
+//!
+//! An *archive* is the directory that `backup --follow` (the *follower*) keeps writing. The state
+//! comes from three kinds of files in one *chain*, an unbroken sequence of files: a full backup
+//! (the *base*), *segments* with the later v3 changes, and *increments* with the later changes of
+//! v2 keys and users. Without increments, the v2 keys and users come from the base. The users'
+//! *version* rises with each change, so a later file with the same version shows that they still
+//! applied (`users.rs`).
 
 use backup::Origin;
 use os::terminal::warn;
@@ -16,7 +24,7 @@ use crate::keyspace::v3::when::{Time, When};
 
 impl Archive {
     /// Builds a backup of all data as of `when`. With `needs_users`, it fails unless the archive
-    /// shows which users held then.
+    /// shows which users and roles the cluster had then.
     pub fn to_backup(&self, when: When, needs_users: bool) -> Result<Input, ControlError> {
         let mut choice = self.resolve(when)?;
         if choice.may_be_early {
@@ -29,8 +37,8 @@ impl Archive {
         let read = &|name: &FileName| self.directory.read_increment(name);
         let sequence = Sequence::choose(choice.chain, when, Time::now(), read)?;
         if let Some(sequence) = &sequence {
-            // A follower may have crashed before it wrote the increment after the newest full
-            // backup.
+            // Use only the full backups that the increments continue. The follower may have crashed
+            // before it wrote the increment after the newest one.
             let count = choice.bases.partition_point(|full| sequence.follows(full));
             choice.bases = &choice.bases[..count];
         } else {
@@ -38,6 +46,7 @@ impl Archive {
         }
         let state = self.read(&choice, when, &Selection::all())?;
         let mut base = self.open_full(&state.base)?;
+        // Revision 0 means that the cluster had no v3 data.
         if state.revision == 0 {
             warn(format!("note: restoring the full backup of {}", state.base.time.exact()));
             return Ok(base);
@@ -69,7 +78,8 @@ impl Archive {
         Ok(Input { name: self.directory.root().into(), file, are_lines: false })
     }
 
-    /// Adds up the increments after `base`. Fails if they may lack changes of v2 keys.
+    /// Merges the increments after `base` into one set of changes. Fails if they may lack changes
+    /// of v2 keys.
     fn overlay(
         &self,
         sequence: &Sequence,
@@ -84,7 +94,8 @@ impl Archive {
                  {until}, and get later v3 changes with `gryadkactl revert --from`"
             )));
         }
-        // The full backups of format 1 are not numbered, so an increment follows only the last one.
+        // In archive format 1, file names have no `link` to their predecessor. So increments can be
+        // matched only to the chosen full backup, and not to an earlier fallback.
         let is_numbered = base.link.is_some() || base == choice.base();
         let overlay = sequence.since(base, &|name| self.directory.read_increment(name))?;
         let overlay = overlay.filter(|_| is_numbered).ok_or_else(|| {
@@ -119,6 +130,7 @@ impl Archive {
         Ok(())
     }
 
+    /// Warns that only the v3 keys are as of the requested point, and the rest as of `base`.
     fn report_base(&self, choice: &Choice, base: &FileName) {
         let last = choice.chain.between(base.last, choice.revision).last();
         let is_unrecorded = |it| StatedVersion::read(&self.directory, it) == StatedVersion::Nothing;
@@ -131,8 +143,8 @@ impl Archive {
         ));
     }
 
-    /// Fails unless the users of the full backup `base`, which have this `version`, held at `when`.
-    /// `base` precedes the chosen one if that is corrupt.
+    /// Fails unless the users of the full backup `base`, which have this `version`, were unchanged
+    /// at `when`. `base` is an earlier backup than the chosen one if the chosen one is corrupt.
     fn check_users(
         &self,
         choice: &Choice,
