@@ -1,4 +1,6 @@
-//! Queries that a member sends its peers before its replica starts, such as for its own member ID.
+//! GET requests to the peer listeners of other members, which work before this member has a
+//! replica. A `gryadka-etcd` member that joins a cluster uses `discover` to learn its own member
+//! ID.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -81,6 +83,7 @@ async fn ask(pool: &DiscoveryClient, peer: &HttpUrl) -> Result<Members, Failure>
     match pool.get(peer, MEMBERS_PATH, "").await.map_err(transient)? {
         (StatusCode::OK, body) => serde_json::from_slice(&body)
             .map_err(|error| transient(format!("invalid member list: {error}"))),
+        // The server lacks this path. If it is etcd itself, retrying cannot help.
         (StatusCode::NOT_FOUND, _) => {
             let (_, version) = pool.get(peer, "/version", "").await.map_err(transient)?;
             let version: Value = serde_json::from_slice(&version).unwrap_or_default();
@@ -105,6 +108,7 @@ pub struct DiscoveryClient {
     /// How long a request may take.
     pub timeout: Duration,
     pool: Pool,
+    /// When this client was created, or last dropped its connections.
     connected: Cell<Instant>,
 }
 
@@ -138,6 +142,8 @@ impl DiscoveryClient {
             let request = connection.request("GET", path, body.to_owned().into());
             connection.exchange(request, MAX_RESPONSE_BYTES).await
         };
+        // If the failure shows that the peer uses the other scheme (TLS or plain HTTP), try once
+        // more. A TLS listener rejects plain HTTP with status 400.
         let exchange = async {
             let first = attempt().await;
             let failure = match &first {

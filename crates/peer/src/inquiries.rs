@@ -59,6 +59,7 @@ pub type CountdownPage = (Vec<Countdown>, Option<Key>);
 pub struct InquiryClient {
     context: Arc<Context>,
     url: String,
+    /// Fault injection, which may drop a query or its response.
     chaos: Chaos,
     pool: Pool,
 }
@@ -75,7 +76,8 @@ impl InquiryClient {
         Ok(self.ask(COUNTDOWNS_PATH, after, self.timeout()).await?.unwrap_or_default())
     }
 
-    /// Whether the peer responds, and says that it cannot call the acceptor.
+    /// Whether the peer reports that it cannot reach the acceptor. False if the peer does not
+    /// respond.
     pub async fn misses(&self, request: ReachRequest) -> bool {
         // Allow twice the timeout: the peer's own call to the acceptor may time out first.
         self.ask(REACH_PATH, request, 2 * self.timeout()).await == Ok(Some(false))
@@ -104,6 +106,7 @@ impl InquiryClient {
         timeouts::inquiry(&self.context, &self.url)
     }
 
+    /// Sends one query. Returns `Ok(None)` if the peer responds with 404.
     async fn ask<T: DeserializeOwned>(
         &self,
         path: &str,

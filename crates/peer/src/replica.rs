@@ -1,5 +1,7 @@
-//! Carries a replica's calls to the other replicas. Each kind of traffic ([`Lane`]) has its own
-//! link to each replica, so heartbeats and votes never wait behind entries, commands or snapshots.
+//! Carries a Raft replica's calls to the other replicas: `OtherReplicas` implements the `raft`
+//! crate's `Peers` trait. A *link* queues calls and sends them in batches over HTTP. Each kind of
+//! traffic ([`Lane`]) has its own link to each replica, so heartbeats and votes never wait behind
+//! entries, commands or snapshots.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -328,6 +330,8 @@ impl Peers for OtherReplicas {
             let silent_from = || async {
                 if is_bulk(lane) { links.send(SilentFrom(to, lane)).await.ok()? } else { None }
             };
+            // All calls share one timer, which must not be polled again once it has fired. On a
+            // bulk lane, it restarts whenever bytes move on the link.
             let (mut timer, mut is_over) = (pin!(stalled(timeout, silent_from)), false);
             let mut results = Vec::with_capacity(replies.len());
             for reply in replies {

@@ -1,4 +1,5 @@
-//! Serving a batch at most once, however many copies of it arrive.
+//! Serves a batch of calls from another node at most once. A sender resends an overdue batch on new
+//! connections, so several *copies* may arrive, and a forwarded write must not run twice.
 //!
 //! The receiver opens a session on request. The sender has one batch per session in flight and
 //! posts it, and every copy, to the path of its [`Ticket`]. A receiver that does not know the

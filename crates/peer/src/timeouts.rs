@@ -1,4 +1,5 @@
-//! The timeouts of calls between nodes.
+//! The timeouts of calls between nodes. A *link* queues the calls to one node, and sends them in
+//! *batches*, each of which is one HTTP request.
 //!
 //! The timeouts for connecting grow with the configured election timeout and the measured round
 //! trip, so a distant cluster needs no extra setting. The limits on waiting for a slow node are

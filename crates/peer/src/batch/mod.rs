@@ -1,4 +1,5 @@
-//! The wire format: batches of calls, and their replies.
+//! The wire format between nodes. A *call* is one request to a CASPaxos acceptor or a Raft replica.
+//! A *batch* of calls is the body of one HTTP POST, and its response has their replies.
 //!
 //! A body is a version byte, [postcard](https://postcard.jamesmunns.com) bytes, and the XXH3 of
 //! both in 8 little-endian bytes. The checksum catches corruption that TCP misses, such as in the
@@ -195,6 +196,7 @@ pub fn decode_batch(body: &[u8]) -> Result<Batch, WireError> {
     decode_within(body, MAX_BATCH_NUMBERS)
 }
 
+/// Checks the version and the checksum, and decodes a message of at most `numbers` integers.
 fn decode_within<T: DeserializeOwned>(body: &[u8], numbers: usize) -> Result<T, WireError> {
     let rest = match *body {
         [] => return Err(WireError::Empty),

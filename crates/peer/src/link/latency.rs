@@ -1,8 +1,10 @@
-//! Learns from a node's responses whether it is slow or overloaded, for all links to that node.
+//! Learns from a node's responses whether it is slow or overloaded. A *link* sends batches of calls
+//! to a node, and all links to one node share a `Latency`. `stall.rs` feeds it and consults it.
 //!
 //! Behind a proxy, TCP describes only the hop to the proxy. Connecting succeeds immediately, and
 //! the handshakes beyond the proxy use up the first batch's timeout. So a link keeps waiting for
-//! batches that have timed out. If a response comes after all, later batches get more time.
+//! batches that have timed out. If a response comes after all, later batches get more time
+//! (an *allowance*).
 //!
 //! Only a response extends that time, so an earlier outage does not delay noticing the next one.
 //!
@@ -12,9 +14,10 @@
 //! The scenario `proxies` of `bin/campaign links` shows the need for the extra time, and
 //! `bin/campaign starvation` the need to avoid handshakes.
 //!
-//! An overloaded member looks like a lossy link. So after a late response or a late timer, a link
-//! with TLS sends no copies for a while, and waits for a request that the other host has received.
-//! TCP keepalive probes that host meanwhile, so the wait ends soon after it has restarted.
+//! An overloaded member looks like a lossy link, on which overdue batches are normally resent on
+//! new connections. So after a late response or a late timer, a link with TLS resends nothing for a
+//! while, and keeps waiting for a request that the other host has received. TCP keepalive probes
+//! that host meanwhile, so the wait ends soon if the host restarts.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};

@@ -1,5 +1,6 @@
-//! A *link* queues the calls for one destination, and sends them in batches. Its *window* limits
-//! the number and the size of the batches in flight.
+//! A *link* queues the calls (requests) for one `Destination`, a CASPaxos acceptor or a Raft
+//! replica, and sends them in batches. Its *window* limits the number and the size of the batches
+//! in flight.
 //!
 //! Calls collect while earlier batches are in flight, so batches grow with the load and a lone call
 //! is not delayed. Every call ends with a reply or an error, unless fault injection drops it: then,
@@ -156,7 +157,8 @@ impl<D: Destination> Link<D> {
         &self.0.chaos
     }
 
-    /// Copies the network latency from `other`, a link to the same node. Large batches mask it.
+    /// Copies the distance from `other`, a link to the same node. A link that carries large batches
+    /// cannot measure it, because their round trips include the transfer time.
     pub(super) fn adopt_distance(&self, other: &Link<impl Destination>) {
         self.0.state.borrow_mut().window.adopt_distance(&other.0.state.borrow().window);
     }
@@ -281,6 +283,7 @@ impl<D: Destination> Link<D> {
             state.window.resize(result.is_ok(), took, timeout);
             if result.is_ok() {
                 state.round_trip = took;
+                // An overloaded node responds late too, which must not be mistaken for distance.
                 if !link.0.destination.spares_handshakes() {
                     state.window.note_route(bytes, took);
                 }

@@ -1,4 +1,6 @@
-//! Sending copies of an overdue batch on new connections.
+//! Decides when to resend an overdue batch of calls to another node. Each *copy* uses a new
+//! connection, while the original keeps waiting. `PeerClient` sends them, and takes whichever
+//! response comes first.
 //!
 //! TCP retransmits a lost packet on a quiet connection after 200, 600 and 1,400 ms. A new
 //! connection works as soon as the network does.
@@ -36,6 +38,7 @@ pub enum Resend {
 pub struct Resender {
     /// A moving average of response times.
     round_trip: Cell<Option<Duration>>,
+    /// When a batch first became overdue since the last response. Copies stop `SILENCE` later.
     silent_since: Cell<Option<Instant>>,
 }
 
@@ -65,6 +68,7 @@ impl Resender {
     /// counts the copies that the node's host has accepted: after each of them the wait doubles,
     /// because the node may merely be slow.
     pub async fn resend<T>(&self, connected: &Cell<u32>, copy: impl AsyncFn() -> Option<T>) -> T {
+        // Before the first response there is no estimate, so no batch counts as overdue.
         let Some(round_trip) = self.round_trip.get() else { return std::future::pending().await };
         let mut wait = 4 * self.expected();
         sleep(wait).await;

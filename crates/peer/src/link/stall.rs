@@ -1,8 +1,8 @@
 //! Timeouts that count from the last progress, so that a slow link is not mistaken for a dead one.
 //!
-//! `Transfers` tracks one link's requests. After a request times out, the link may keep *listening*
-//! for its response. If that still comes, later requests to the node get more time (an
-//! *allowance*).
+//! `Transfers` tracks the HTTP requests of one *link*, which sends batches of calls to another
+//! node. After a request times out, the link may keep *listening* for its response. If that still
+//! comes, later requests to the node get more time (an *allowance*).
 //!
 //! Start at `Transfer::wait`. *Progress* means that TCP has moved bytes of a request or its
 //! response, and `silent_from` is the time of the latest progress. A node counts as *overloaded*

@@ -1,4 +1,6 @@
-//! How many batches a link may have in flight, and how large they may be.
+//! How many batches a *link* (the queue of calls to one peer) may have in flight, and how large
+//! they may be. The first number is its *window*. A link is *distant* if its shortest round trip
+//! takes at least `DISTANT`, and *nearby* otherwise.
 //!
 //! Each rule ends with the benchmark, or the scenario of `bin/campaign links`, that needs it.
 //!
@@ -41,8 +43,10 @@ const MIN_BATCH_CALLS: usize = 8;
 #[derive(Default)]
 pub struct Window {
     in_flight: usize,
+    /// The most batches that have ever been in flight together.
     max_in_flight: usize,
     last_sent: Option<Instant>,
+    /// The shortest round trip, which stands for the distance. `note_route` can raise it.
     fastest: Option<Duration>,
     /// How many of the latest round trips took at least [`MOVED`], and the shortest of them.
     long: Option<(u32, Duration)>,
@@ -104,6 +108,8 @@ impl Window {
             // Shrink even after a response: on a slow link, it may come after the callers gave up.
             (_, calls) if took >= timeout => calls / 2,
             (true, calls) if took < timeout / 4 => calls * 2,
+            // Grow by an eighth, because a distant node may never respond in a quarter of the
+            // timeout.
             (true, calls) => calls + calls / MIN_BATCH_CALLS,
             (false, calls) => calls,
         };

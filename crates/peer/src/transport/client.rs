@@ -210,6 +210,7 @@ impl PeerClient {
         })
     }
 
+    /// Tells the pool who has responded, and records the clock reading if the expected node did.
     fn note_responder(&self, calls: &BatchCalls, replies: &BatchReplies) {
         let responder = responder::of_replies(calls, replies);
         if let Some(reading) =
@@ -239,6 +240,7 @@ impl PeerClient {
             Post { path: BATCH_PATH, body: &body, timeout, opens_session: false, copy: None };
         if let Some(copies) = copies {
             if !copies.needs_ticket {
+                // `false` is `outlasts_breaks`.
                 return self.send_with_copies(copies, post, false).await;
             }
             let ticket = copies.tickets.borrow_mut().pop();
@@ -328,6 +330,7 @@ impl PeerClient {
                 resender.note_response(took);
                 Ok(replies)
             }
+            // The original was not served, but a copy may have been.
             Err(Failure::NotSent(why) | Failure::Unread(why) | Failure::NotFound(why))
                 if sent.get() > 0 =>
             {

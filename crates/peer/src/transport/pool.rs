@@ -1,5 +1,6 @@
-//! A pool of HTTP/1 connections to another node. It drops them when their server is no longer
-//! trusted, or when an unexpected server responds.
+//! A pool of HTTP/1 connections to another node. It drops a connection if a reload of the TLS
+//! certificates has withdrawn trust from its server, and all connections if an unexpected server
+//! responds.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -25,7 +26,8 @@ use crate::timeouts;
 use crate::timeouts::IDLE;
 use crate::transport::stream::PeerStream;
 
-/// A link never uses more connections than this at once.
+/// A link (the sender of batches that uses a pool) needs one connection for each batch in flight,
+/// and one for each timed-out batch whose response it still awaits.
 const MAX_IDLE_CONNECTIONS: usize = MAX_BATCHES + MAX_LISTENERS;
 
 /// Builds the `Host` header without a default port, because a proxy may expect the bare name.
@@ -93,6 +95,7 @@ pub struct Pool {
     connect_timeout: Duration,
     /// Replacing the list also closes the connections that are in use, once they are done.
     idle: RefCell<Rc<Idle>>,
+    /// Tracks which address the pool has connected to.
     destination: Destination,
     /// When the connections were last dropped for leading to an unexpected server.
     dropped: Cell<Option<Instant>>,

@@ -1,4 +1,5 @@
-//! One HTTP/1.1 request and its response, on a connection that is already open (RFC 9112).
+//! A minimal HTTP/1.1 client for calls between nodes: one request and its response, on a connection
+//! that is already open (RFC 9112). `pool.rs` owns the connections. Start at `exchange`.
 //!
 //! A general-purpose client takes five times the CPU instructions per batch, and does not say
 //! whether a failed request was sent. A proxy may respond in place of the node, so all of HTTP's
@@ -31,6 +32,7 @@ pub struct Request {
 }
 
 impl Request {
+    /// Begins a request. The two parts of `path`, the base URL's and the request's, are joined.
     pub fn new(method: &str, host: &str, path: [&str; 2], body: Bytes) -> Request {
         let copied_bytes = if body.len() <= MAX_COPIED_BYTES { body.len() } else { 0 };
         let mut head = Vec::with_capacity(256 + copied_bytes);
