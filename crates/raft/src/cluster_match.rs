@@ -1,10 +1,10 @@
 //! Decides whether a cluster that calls a member without data is the member's own, or a foreign
 //! cluster that once had a member at the same URL. No I/O and no clock.
 //!
-//! Something besides that URL must match the member's flags. Each program has its own rule, because
-//! its evidence differs: [`Evidence`] for `gryadka` and `raftkvd`, whose operator chooses the IDs,
-//! and [`InitialCluster`] for `gryadka-etcd`. Named clusters are distinguished before they get
-//! here.
+//! Something besides that URL must match the member's *flags*, the member list that it was started
+//! with. Each binary has its own rule, because its evidence differs: [`Evidence`] for `gryadka` and
+//! `raftkvd`, whose operator chooses the IDs, and [`InitialCluster`] for `gryadka-etcd`. If a
+//! cluster has a distinctive name, that name decides, and these rules are not needed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -61,7 +61,9 @@ impl Evidence<'_> {
         }
     }
 
-    /// Whether each configured peer was removed or has moved. Matching IDs alone prove too little.
+    /// Whether the cluster has removed at least one configured peer, and has removed or moved all
+    /// the others. A peer counts as moved if the cluster lists its ID, unless the cluster was
+    /// bootstrapped with the IDs in the flags: unrelated clusters may well use the same IDs.
     fn explains_peers(&self, retired: &BTreeSet<ReplicaId>) -> bool {
         let has_moved = |id| self.announced.contains_key(id) && !self.has_same_initial_ids;
         self.peers().any(|id| retired.contains(id))
@@ -104,6 +106,8 @@ impl InitialCluster {
     /// restored with another token and had all peers replaced since, or the peers in the flags have
     /// not started yet.
     pub fn classify(&self, at: &HttpUrl, MemberList { members, removed }: &MemberList) -> Match {
+        // Without a token, an unrelated member at the same URL has the same ID, so the name must
+        // agree too. This member may be listed without a name, if it has never started there.
         let has_id = |id: &ReplicaId| match members.get(id) {
             Some((name, _)) => {
                 self.has_token || *name == self.names[id] || name.is_empty() && *id == self.own

@@ -61,7 +61,8 @@
 //!
 //! # Invariants
 //!
-//! Comments in this crate cite these as "rule N".
+//! Comments in this crate cite these as "rule N". A replica *participates* once it votes and
+//! acknowledges entries. A store's *generation* is a version counter that grows as it is used.
 //!
 //! 1. Votes, entries and truncations are durable before they are acknowledged (figure 2). A crash
 //!    may lose applied state, because the Raft log can replay it. The applied index is written
@@ -85,7 +86,8 @@
 //! # Where we depart from openraft
 //!
 //! Each of these optimizations depends on the behavior of the pinned release of openraft, so check
-//! them when you upgrade it. Each has planted bugs, which the tests in `tests/sim/raft/` find.
+//! them when you upgrade it. Each has *planted bugs*: deliberate bugs behind `is_planted!`, which
+//! the tests in `tests/sim/raft/` enable and must find.
 //!
 //! 1. **A follower treats the leader's reply as a commit notice** (`replication/commit_notice.rs`).
 //!    The reply to a forwarded write proves that its entry is committed. The follower then passes

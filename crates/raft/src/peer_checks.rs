@@ -1,5 +1,12 @@
 //! Validates messages from other replicas before they change anything. For example, accepting one
 //! message with the highest possible term would prevent all further elections.
+//!
+//! Start at `rejection_of`. A replica *participates* (`takes_part`) once a quorum has confirmed
+//! that its store is current, and until then serves only *preliminary* calls, which involve no vote
+//! or acknowledgement. A *generation* is a store's version counter, which members announce to one
+//! another. `Trust` rejects calls that contradict this replica's history or its state of repair.
+//!
+//! `is_planted!` guards a deliberate bug that only tests can enable. It is false in production.
 
 use std::sync::Arc;
 

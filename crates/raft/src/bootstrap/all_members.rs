@@ -1,6 +1,8 @@
 //! Determines a replica's cluster: how initial members bootstrap one, and how added members join.
 //!
-//! A *nonce* is the random number that identifies a member's store.
+//! At every start, the replica calls `belong`, and later `initialize`. A *nonce* is the random
+//! number that identifies a member's store. A *witness* is a peer that reports which nonces it
+//! knows. A replica that has lost its data is *fenced*: it must not vote until it is readmitted.
 //!
 //! **Initial members** ("founders") that know no cluster query each other. Once all have responded,
 //! are new, and have the same member list, each computes the cluster ID from all nonces
@@ -69,6 +71,7 @@ struct PeerReports {
     responses: Responses,
     /// The cluster that knows this store's nonce.
     cluster_record: Option<ClusterRecord>,
+    /// Why a peer rejects this store, if one does.
     objection: Option<Cause>,
     /// Why a response is inconclusive.
     unsure: Option<String>,
@@ -85,6 +88,7 @@ pub struct Bootstrap {
 
 impl Bootstrap {
     /// Determines this replica's cluster. Returns false if the replica has stopped instead.
+    /// Returns true early if the store is distrusted (`doubt`): the repair then finds the cluster.
     pub(crate) async fn belong(&self) -> bool {
         while self.core.peers.cluster().get().is_none() && self.trust.doubt().is_none() {
             match self.find_cluster().await {
@@ -211,6 +215,7 @@ impl Bootstrap {
         Ok(found)
     }
 
+    /// Counts the peers that know this replica by its nonce, by another nonce, or not at all.
     fn peer_report(&self, answers: &PeerIdentities) -> PeerReports {
         let (me, own, mut said) = (self.core.id, self.core.nonce(), PeerReports::default());
         said.responses.asked = answers.len();
@@ -231,6 +236,7 @@ impl Bootstrap {
                          list (--cluster)"
                     ));
                 }
+                // `forgets_nonces` is a deliberate bug that only tests can enable.
                 Some(known) if *known == own || self.core.forgets_nonces() => {
                     said.responses.know_this_store += 1;
                     let founders = founders.clone();

@@ -1,4 +1,11 @@
 //! Which entries, snapshots and other calls a follower accepts while it is short of space.
+//!
+//! A follower checks each call from a peer with `has_space_for` before it serves it. The
+//! `ResourceAccount` holds its memory and disk usage, and the rules for admitting a `Cost`. A
+//! *full* member is out of either, but keeps a *reserve* of disk space, mainly for deletes.
+//! *History* is old versions and deleted keys, which take memory until a compaction.
+//!
+//! `is_planted!` guards a deliberate bug that only tests can enable. It is false in production.
 
 use health::capacity::{Cost, DataMemory, Effect, ResourceAccount, Role, Shortage, Source, Stage};
 use identity::{ReplicaId, is_planted};
@@ -10,8 +17,9 @@ use super::{Capacity, UNNEEDED_FOLLOWER, rejects_entries};
 use crate::message::{Announcement, Call};
 use crate::types::AppendRequest;
 
-/// A replica with a full disk records a peer's new generation (store version) only after the peer
-/// has restarted, or once the record is this many generations behind (about ten minutes).
+/// Peers announce the *generation* of their stores, a counter that exposes stale copies. A replica
+/// with a full disk records a new one only after the peer has restarted (its `tag` differs), or
+/// once the record is this many generations behind (about ten minutes).
 const MARKS_MISSED: u64 = 600;
 
 impl Capacity {

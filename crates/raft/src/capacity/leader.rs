@@ -1,4 +1,8 @@
 //! Which commands a leader appends while it, or the quorum that it needs, is short of space.
+//!
+//! The leader calls `share_for` before it appends a client's command. A *full* replica is out of
+//! disk space or memory, but keeps a *reserve* of disk space for deletes and *refreshes*. A refresh
+//! restarts the TTL of a v2 key or directory (a *node*) by writing it again.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +22,8 @@ use crate::types::command::LogCommand;
 const KEPT_FOR_DELETES_BYTES: u64 = 1 << 20;
 /// The approximate size of an entry and its rows, excluding names and values.
 const OVERHEAD_BYTES: u64 = 256;
-/// A write with a request ID rewrites its key's request table: up to two values per request.
+/// A write with a request ID rewrites its key's request table (the recent requests, kept to detect
+/// retries), which holds up to two values per request.
 const TABLE_BYTES: usize = 2 * RequestTable::MAX_REQUESTS * RequestTable::MAX_VALUE_BYTES;
 
 /// Permission to append a command, which may include a part of the reserve.

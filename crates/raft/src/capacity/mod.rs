@@ -7,8 +7,9 @@
 //!
 //! A leader appends new data only if the voters that it reaches and that have room are a quorum. It
 //! may append a put before it notices that a voter is down. A full follower then takes that entry,
-//! which would otherwise block all later deletes and renewals. It cannot if its memory is exhausted
-//! and it has already fallen behind, so all writes then need the other voter.
+//! which would otherwise block all later deletes and renewals. The exception is a follower whose
+//! memory is exhausted and that has already fallen behind. All writes then wait for the voter that
+//! is down.
 
 mod cost;
 pub mod displacement;
@@ -64,12 +65,13 @@ impl Capacity {
         full
     }
 
-    /// Whether its disk has not completed a write for a long time.
+    /// Whether this replica's disk has not completed a write for several election timeouts.
     pub(crate) fn disk_hangs(&self) -> bool {
         let limit = UNREACHED_ELECTIONS * self.core.settings.election.max;
         lock(&self.core.log).waiting_since().is_some_and(|since| since.elapsed() > limit)
     }
 
+    /// Whether a quorum has room, and another member has reported that it can lead.
     pub(crate) fn has_successor_with_room(&self) -> bool {
         self.full_quorum().is_none()
             && !self.core.quorum.reachability.eligible(Instant::now()).is_empty()
@@ -107,6 +109,7 @@ impl Capacity {
             || full.contains(&self.core.id) && self.reaches_no_quorum_with_room()
     }
 
+    /// Whether some member is full, and the reachable voters that have room are not a quorum.
     pub(crate) fn reaches_no_quorum_with_room(&self) -> bool {
         self.full_quorum_among(|id| self.core.quorum.reachability.reaches(Instant::now(), id))
             .is_some()

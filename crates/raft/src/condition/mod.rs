@@ -10,11 +10,17 @@
 //!       diverged or rejected
 //! ```
 //!
-//! A *fenced* replica may have lost data, and a `DistrustReason` says why. Its *floor* is the log
-//! position that it must reach to be trusted again. Only an intact replica campaigns. A fenced or
-//! stopped one neither votes nor acknowledges entries, and serves no client. `Stopped` is final:
-//! the process exits, or applies the [`Remedy`] and starts again in `Fenced`. The [repair](crate::repair)
-//! has the safety argument.
+//! A *fenced* replica may have lost data, and a `DistrustReason` (its *doubt*) says why. Its store
+//! may lack its last writes (`Torn`), replace a lost one (`Emptied`), be an older copy (`Stale`),
+//! or be unusable (`Damaged`). Its *floor* is the log position that it must reach to be trusted
+//! again.
+//!
+//! Only an intact replica campaigns. A fenced or stopped one neither votes nor acknowledges
+//! entries, and serves no client. `Stopped` is final: the process exits, or applies the [`Remedy`]
+//! and starts again in `Fenced`. `Trust` holds the condition, and feeds it the events. The
+//! [repair](crate::repair) has the safety argument.
+//!
+//! `is_planted!` guards a deliberate bug that only tests can enable. It is false in production.
 
 pub mod cause;
 
@@ -70,7 +76,7 @@ pub enum Event {
     Lost,
     /// No cluster has confirmed the loss, and the member that reported it may have the wrong data.
     LossUnconfirmed,
-    /// Another member knows a later generation of this replica's store.
+    /// Another member knows a later generation (version counter) of this replica's store.
     Stale(Cause),
     /// The replica's store contradicts the cluster's history or state.
     Diverged(Cause),
@@ -117,6 +123,8 @@ impl StoredDistrustReason {
         heeds_tails: bool,
     ) -> Option<StoredDistrustReason> {
         let doubt = match stored {
+            // A readmitted store may hold the last copy of a later entry, so it does not count as
+            // new.
             Some(StoredDistrustReason::Emptied) if has_admission => {
                 Some(StoredDistrustReason::Torn)
             }

@@ -266,7 +266,7 @@ impl Consensus {
         self.raft.trigger().heartbeat().await.map_err(stopped)
     }
 
-    /// Starts openraft's own leadership transfer. Only a planted bug uses it.
+    /// Starts openraft's own leadership transfer. Only a deliberate bug for tests uses it.
     pub(crate) async fn start_transfer(&self, to: ReplicaId) {
         let _ = self.raft.trigger().transfer_leader(to).await;
     }
@@ -306,6 +306,7 @@ impl Consensus {
         change: MembershipChange,
         deadline: Instant,
     ) -> Proposed {
+        // `false` is `retain`: a removed voter does not stay on as a learner.
         outcome(self.raft.change_membership(change, false), deadline).await
     }
 
@@ -380,6 +381,8 @@ async fn outcome(write: impl Future<Output = WriteResult>, deadline: Instant) ->
     }
 }
 
+/// Implements `Consensus::term_ends`. From the end of the log, it finds the last entry of each
+/// earlier term by binary search.
 fn term_ends(state: &RaftState<Types>) -> Vec<Position> {
     const MAX_TERMS: usize = 64;
     let (ids, mut ends) = (&state.log_ids, Vec::new());

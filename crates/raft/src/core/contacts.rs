@@ -1,4 +1,7 @@
 //! How well a replica is in contact with its leader and with the other members.
+//!
+//! Voters *probe* one another periodically, which measures round trips and reachability. A *lane*
+//! is a class of calls that has its own connections, so that one class does not delay another.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -34,6 +37,7 @@ impl Core {
         })
     }
 
+    /// Sends a request to a member. Yields `None` if its URL is unknown or the call fails.
     pub(crate) fn ask_member(
         &self,
         id: ReplicaId,

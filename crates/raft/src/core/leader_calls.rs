@@ -1,4 +1,8 @@
 //! Sends a call to the leader, and follows the leadership as it moves.
+//!
+//! Any member accepts requests that only the leader can serve, such as for a read index or a
+//! membership change, and passes them on with `at_leader`. A call is retried only if it certainly
+//! had no effect. A *hint* is the leader that a replica names when it rejects a call.
 
 use std::time::Duration;
 

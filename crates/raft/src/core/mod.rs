@@ -1,6 +1,7 @@
 //! What every part of a running replica works with: openraft, the log, the applied state and the
-//! links to the peers. [`Core`] holds the handles to them, and answers who leads and whether this
-//! replica participates. `leader_calls.rs` sends a call to whichever member leads.
+//! links to the peers. [`Core`] holds the handles to them. It also knows who leads, and whether
+//! this replica *participates*: votes, acknowledges entries and serves clients. `leader_calls.rs`
+//! sends a call to whichever member leads.
 
 mod contacts;
 pub mod leader_calls;
@@ -41,11 +42,15 @@ pub struct Core {
     pub log: SharedLog,
     /// The index of the entry that was appended last, durable or not.
     pub appended: watch::Sender<Option<u64>>,
+    /// The storage thread's queue.
     pub jobs: Jobs,
+    /// Runs other blocking disk I/O.
     pub blocking: Blocking,
     pub peers: OwnPeers,
+    /// Which voters are reachable, and whether this replica has lost its quorum as the leader.
     pub quorum: Arc<QuorumCheck>,
     pub leader_contact: Arc<LeaderContact>,
+    /// Why this replica does not participate yet, and whether it has caught up.
     pub participation: Participation,
 }
 
@@ -102,6 +107,7 @@ impl Core {
         sleep_until(now + period - Duration::from_nanos(elapsed as u64)).await;
     }
 
+    /// Whether a test has enabled a deliberate bug that admits a store that has lost data.
     pub(crate) fn is_let_in_anyway(&self) -> bool {
         is_planted!(OldCopyIsLetIn) || is_planted!(EmptiedMemberIsLetIn)
     }
@@ -110,10 +116,12 @@ impl Core {
         self.state.summary().applied.last.map(position_of)
     }
 
+    /// Whether a test has enabled the deliberate bug that ignores a changed nonce.
     pub(crate) fn forgets_nonces(&self) -> bool {
         is_planted!(EmptiedMemberIsLetIn)
     }
 
+    /// The random number that identifies this replica's store.
     pub(crate) fn nonce(&self) -> Nonce {
         lock(&self.log).nonce
     }

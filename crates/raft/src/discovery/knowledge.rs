@@ -1,4 +1,9 @@
 //! Collects a starting replica's knowledge of its cluster and members, from its peers. No I/O.
+//!
+//! A replica's *flags*, the member list that it was started with, may be years out of date. So it
+//! also learns from the *announcements* with which other members call it, each of which has the
+//! sender's membership. The configured and the announced members together are its *seed members*:
+//! those that it asks about its cluster.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;

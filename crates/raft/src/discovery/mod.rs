@@ -1,8 +1,15 @@
 //! What a replica learns from its peers about its cluster, its members and their stores.
 //!
-//! [`Discovery`] tells and asks which cluster a replica belongs to. `seeds.rs` chooses whom a
-//! replica without data asks, and `members.rs` finds the newest membership. [`reports`] collects
-//! the members' descriptions of their stores, on which repairs rest.
+//! [`Discovery`] asks the peers which cluster they belong to, and responds when they ask.
+//! `seeds.rs` chooses whom a replica without data asks, and `members.rs` finds the newest
+//! membership. [`reports`] collects the members' descriptions of their stores, on which repairs
+//! rest.
+//!
+//! A *nonce* is the random number that identifies a member's store. A cluster's ID is derived from
+//! the nonces of its initial members (`founders`), and from their member list as encoded at a
+//! *feature level* (data format version).
+//!
+//! `is_planted!` guards a deliberate bug that only tests can enable. It is false in production.
 
 pub mod knowledge;
 mod members;
@@ -136,6 +143,7 @@ impl Discovery {
         FeatureLevel::supported().find(|level| self.id_of(founders, *level) == cluster)
     }
 
+    /// The ID of the cluster that these initial members would bootstrap at this feature level.
     pub(crate) fn id_of(
         &self,
         founders: &BTreeMap<ReplicaId, Nonce>,

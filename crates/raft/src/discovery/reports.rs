@@ -1,5 +1,6 @@
-//! Builds a replica's *report*, which describes its store and its log, and collects those of its
-//! peers.
+//! Builds a replica's *report*, which describes its store and its log, and collects its peers'
+//! reports. From these, members decide whether a store that may have lost data can return, and
+//! whether their histories or states have diverged. `types/reports.rs` describes each field.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -34,7 +35,7 @@ impl Reporter {
         Reporter { core, trust, scrub_status, discovery, digest: Mutex::default() }
     }
 
-    /// The index of the latest digest of its state, and that digest.
+    /// The log index at which this replica last hashed its state for a comparison, and that hash.
     fn digest(&self) -> Option<(u64, u64)> {
         *lock(&self.digest)
     }

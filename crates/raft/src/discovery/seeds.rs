@@ -2,6 +2,8 @@
 //! and any that a calling cluster has announced. The replica may not belong to that cluster, so
 //! this file asks the callers for evidence. `cluster_match.rs` judges it, and a foreign cluster is
 //! ignored.
+//!
+//! `is_planted!` guards a deliberate bug that only tests can enable. It is false in production.
 
 use std::time::Duration;
 
@@ -66,7 +68,9 @@ impl Discovery {
         let (me, given, asked) = (self.core.id, &self.core.settings.members, self.seed_members());
         let announced = self.knowledge.announced();
         let is_given = |id: &ReplicaId| given.get(id) == asked.get(id);
-        // With `--join`, the flags do not list the initial members, so there is nothing to compare.
+        // No check is needed if the cluster has a distinctive name (`trusts_callers`) or is already
+        // known. With `--join`, the flags do not list the initial members, so there is nothing to
+        // compare.
         if self.core.settings.trusts_callers
             || self.core.settings.joins
             || self.core.peers.cluster().get().is_some()
@@ -108,6 +112,8 @@ impl Discovery {
         }
     }
 
+    /// Gets a member's evidence that its cluster is this replica's: that it was started with the
+    /// same member list, or else which members it has removed.
     async fn caller_report(
         &self,
         id: ReplicaId,

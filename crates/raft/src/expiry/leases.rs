@@ -1,5 +1,9 @@
 //! Expires v3 leases. `LeaseTimers` feeds the clock and applied changes to `mvcc`'s [`Lessor`],
 //! which has no I/O, and periodically proposes the expiries that it finds due (a *round*).
+//!
+//! Every replica counts the leases down, but only the leader proposes. It also proposes
+//! *checkpoints*, which store the time that a lease has left. Both are `CountDown` commands, and an
+//! expiry is one with no time left.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -101,6 +105,8 @@ impl LeaseTimers {
         loop {
             let is_restoring = state.restore_mark().unfinished().is_some();
             let before = std::mem::replace(&mut restarts, state.countdown_restarts());
+            // Restart the countdowns when a restore ends, or when a leader has asked for that
+            // because renewals could not reach it.
             if std::mem::replace(&mut was_restoring, is_restoring) && !is_restoring
                 || before != restarts
             {
@@ -115,6 +121,8 @@ impl LeaseTimers {
             {
                 bound_by_keys(&mut due, |id| reader.iter_lease_keys(id));
             }
+            // Expire nothing while no quorum can call this leader, because it may be missing
+            // renewals.
             if due.iter().any(|it| it.remaining_ms == 0) && !expiry.expiry_guard.may_expire().await
             {
                 sleep(Lessor::ROUND_INTERVAL).await;

@@ -20,9 +20,15 @@
 //! (`quorum_loss_probe_interval`) periodically lets heartbeats through.
 //!
 //! A follower can take over if it has all committed entries, and is in contact with a nearby
-//! majority that does not include the leader. Without one, the leader stays and serves whenever it
-//! has a majority. A follower that lets the others campaign first stands itself after two rounds,
-//! because it may be the only member with all committed entries.
+//! majority that does not include the leader. If no follower can, the leader stays and serves
+//! whenever it has a majority. A follower that lets the others campaign first campaigns itself
+//! after two rounds, because it may be the only member with all committed entries.
+//!
+//! A *probe* is a periodic call between voters, whose reply says whether the receiver can call back
+//! and could lead. A leader's *lease* is the time for which followers reject votes after hearing
+//! from it.
+//!
+//! `is_planted!` guards a deliberate bug that only tests can enable. It is false in production.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -50,6 +56,7 @@ struct CheckState {
     outages: QuorumLosses,
     /// When this replica last probed the voters, and its last log index at that time.
     probed: Option<(Instant, Option<u64>)>,
+    /// The earliest time at which `check_callable` may start another transfer.
     hands_over_at: Instant,
     /// The end of a forced silence, which only a planted bug sets.
     silent_until: Option<Instant>,

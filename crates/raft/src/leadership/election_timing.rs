@@ -1,8 +1,9 @@
 //! When a replica sends heartbeats and when it campaigns.
 //!
-//! openraft's own timers are off. It adds the election timeout to the leader's lease, which doubles
-//! failover time, and it gives a heartbeat only one interval to return, which excludes distant
-//! members. No safety rule depends on timing.
+//! openraft's own timers are off. It adds the election timeout to the leader's *lease* (the time
+//! for which followers reject votes after hearing from the leader), which doubles failover time. It
+//! also gives a heartbeat only one interval to return, which excludes distant members. No safety
+//! rule depends on timing.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -62,7 +63,8 @@ impl ElectionTimer {
                 self.send_heartbeats().await;
                 continue;
             }
-            // Voters with converted data start before any term, so they have no leader to wait for.
+            // Voters that start on data converted from etcd are in term 0, so they have no leader
+            // to wait for.
             let election = match self.core.term() == 0 && standing.voters.contains(&me) {
                 true => ElectionTimeout { min: heartbeat / 2, max: heartbeat * 3 / 2 },
                 false => self.core.settings.election,
@@ -94,6 +96,7 @@ impl ElectionTimer {
                 if !is_waiting_for_disk
                     && self.trust.prepare_campaign(standing.voters.contains(&me)).await
                 {
+                    // The argument is `with_pre_vote`, which a sole voter does not need.
                     self.core.consensus.campaign(!is_alone).await;
                 }
                 random = random_source.random();

@@ -9,6 +9,8 @@
 //! seen the failure. Followers take turns in the order of their IDs, which avoids split votes.
 //!
 //! No safety rule depends on this: the lease only shields a working leader from needless elections.
+//!
+//! `is_planted!` guards a deliberate bug that only tests can enable. It is false in production.
 
 use std::future::pending;
 use std::sync::{Arc, Mutex};
@@ -47,6 +49,7 @@ pub struct Failover {
     consensus: Consensus,
     peers: OwnPeers,
     quorum: Arc<QuorumCheck>,
+    /// Delays this member's own campaign after it has granted a pre-vote to a lower ID.
     precedence: Arc<ElectionOrder>,
     log: SharedLog,
     leader_contact: Arc<LeaderContact>,
@@ -138,6 +141,7 @@ impl Failover {
                 && self.leased_vote() == Some(vote)
             {
                 log::debug!("replica {me}: campaigning because leader {leader} has disconnected");
+                // `true` is `with_pre_vote`.
                 self.consensus.campaign(true).await;
             }
             pause = round.max(2 * pause);
@@ -152,6 +156,8 @@ impl Failover {
             } else if !self.release_if_gone(vote).await
                 && lock(&self.memory).released_lease == Some(vote)
             {
+                // The leader is back, but openraft never renews an ended lease. So reject the
+                // pre-vote here.
                 return Ok(VoteResponse::new(vote, lock(&self.log).last, false));
             }
         }

@@ -1,4 +1,5 @@
 //! Decides when a leader that keeps losing and regaining its quorum hands over. No I/O.
+//! The periodic check in `check_quorum.rs` calls `makes_way`, and starts the transfer.
 //!
 //! An *outage* is an election timeout or more in which no quorum acknowledges a heartbeat. Behind a
 //! congested link, a leader's late heartbeats prevent an election, although it hardly commits. But
@@ -8,6 +9,8 @@
 //! An outage does not show whose fault it is: a follower that stalls while another member is dead
 //! causes one too. So the leader steps down only by a transfer, and serves as usual while nobody
 //! can take over.
+//!
+//! `is_planted!` guards a deliberate bug that only tests can enable. It is false in production.
 
 use std::time::Duration;
 
@@ -18,6 +21,7 @@ use crate::leadership::placement::policy::NOTICE_ELECTIONS;
 
 /// A leader first hands over after this many consecutive outages.
 const TOLERATED: u32 = 3;
+/// How many times `TOLERATED` can double for a member that keeps being replaced.
 const MAX_DOUBLINGS: u32 = 3;
 /// An outage that goes on is counted again after this many election timeouts, if a follower could
 /// take over throughout. Otherwise the cluster could stay stuck: one follower's disk may hang,
@@ -51,8 +55,9 @@ impl QuorumLosses {
     }
 
     /// Whether the leader starts a transfer now. `silence` is the age of the latest heartbeat that
-    /// a quorum has acknowledged, and `distance` is the round trip to a quorum. `has_replacement`
-    /// says whether a follower can take over, and is called only during and soon after outages.
+    /// a quorum has acknowledged, `distance` is the round trip to a quorum, and `timeout` is the
+    /// election timeout. `has_replacement` says whether a follower can take over, and is called
+    /// only during and soon after outages.
     pub(crate) fn makes_way(
         &mut self,
         now: Instant,

@@ -6,9 +6,10 @@
 //! joint consensus (§6). A member that is removed no longer hears from the leader. It asks its
 //! peers, and learns of its removal from one that has applied it.
 //!
-//! Start at `change_members`. A change that would be unsafe, or that contradicts the membership,
-//! ends as a `conflict`. *Retired* IDs are those of removed members. A member has a *nonce*, the
-//! random ID of its store, once it has started.
+//! Start at `change_members`, which runs on the leader. `serve_member_request` has the changes that
+//! only etcd's API makes. A change that would be unsafe, or that contradicts the membership, ends
+//! as a `conflict`. *Retired* IDs belong to removed members. A member has a *nonce*, the random ID
+//! of its store, once it has started.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -407,6 +408,7 @@ impl MemberChanges {
     }
 
     async fn commit_change(&self, change: MembershipChange, deadline: Instant) -> ChangeResult {
+        // A leadership transfer waits for this guard, and delays new entries while it runs.
         let _in_flight = self.placement.handover.admit_entry_by(deadline).await?;
         Ok(match self.core.consensus.change_members(change, deadline).await? {
             Ok(_) => Ok(Changed::Done),

@@ -1,6 +1,10 @@
-//! Appends a member's *publication*: the entry that records its name, its client URLs, and its
-//! nonce, the random number that identifies its store. Before the first publication, the leader
-//! commits the feature level at which the cluster was bootstrapped.
+//! Appends a member's *publication*: the entry that records its *profile* (name and client URLs)
+//! and its *nonce*, the random number that identifies its store. A member publishes when it joins,
+//! and whenever the applied state lacks its nonce or its current profile. Before the first
+//! publication, the leader commits the feature level (data format version) at which the cluster was
+//! bootstrapped.
+//!
+//! `is_planted!` and `forgets_nonces` guard deliberate bugs that only tests can enable.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -67,6 +71,7 @@ impl Publisher {
         {
             return Ok(Err(RequestError::Failed(error.to_string())));
         }
+        // A leadership transfer waits for this guard, and delays new entries while it runs.
         let _in_flight = self.placement.handover.admit_entry_by(deadline).await?;
         let written = self.core.consensus.propose(Request::Publish(publication), deadline).await?;
         Ok(written.map(|written| match written.response {

@@ -1,7 +1,9 @@
-//! The bytes of a [`LogCommand`] and of a [`PeerRequest`].
+//! The encoding of a [`LogCommand`] (a change in the Raft log) and of a [`PeerRequest`] (a request
+//! to another replica, which may carry such a command).
 //!
-//! Every release numbers both in one sequence, on disk and between replicas. `Encoded` is that
-//! sequence. It borrows what it writes, and owns what it reads.
+//! postcard identifies a variant by its position. On disk and between replicas, the variants of
+//! both types share one numbering, which every release must keep. So both are converted to the
+//! single enum `Encoded`, which borrows what it writes and owns what it reads.
 
 use std::borrow::Cow::{self, Borrowed};
 
@@ -28,12 +30,16 @@ enum Encoded<'a> {
     Load(Cow<'a, [Write]>),
     Restore(RestoreMark, Cow<'a, RestoreBatch>),
     Members(Cow<'a, MemberRequest>),
+    /// A forwarded write whose sender has checked the client's login.
     Authenticated(UnsignedWrite<'a>),
     ImplicitWrite(Cow<'a, Write>),
     Repair(Cow<'a, RepairCall>),
+    /// A forwarded write with an ID, by which its sender finds it in the Raft log.
     Tracked(WriteId, ClientWrite<'a>),
     Receipts(Cow<'a, Receipts>),
     Leadership(LeadershipCall),
+    /// Any newer request, as opaque bytes. A release that does not know it can still decode the
+    /// other calls in its batch.
     Envelope(Envelope),
 }
 
@@ -70,7 +76,8 @@ impl<'a> From<&'a LogCommand> for Encoded<'a> {
 }
 
 impl<'a> Encoded<'a> {
-    /// Adds an ID, a checked login or both. `None` if this command cannot have them.
+    /// Adds a write ID, the mark that its login was checked, or both. Returns `None` if this
+    /// command cannot have them.
     fn marked(self, id: Option<WriteId>, is_authenticated: bool) -> Option<Self> {
         if id.is_none() && !is_authenticated {
             return Some(self);

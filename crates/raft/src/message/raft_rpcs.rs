@@ -1,4 +1,6 @@
-//! The two messages of the Raft algorithm whose form differs from openraft's.
+//! The two messages of the Raft algorithm whose form differs from openraft's. `consensus/mod.rs`
+//! converts them on receipt. A field with `with = "format"` has an openraft type, whose encoding
+//! this crate defines itself. Section numbers (§) refer to the Raft paper.
 
 use derive_more::Display;
 use serde::{Deserialize, Serialize};

@@ -4,6 +4,11 @@
 //! A *round* is one request to the leader on behalf of all waiting reads. Reads that come later
 //! need another round, because that response is too old for them. If the leader is near, they wait
 //! until the round has ended. If it is distant, that would double their latency, so rounds overlap.
+//!
+//! Start at `catch_up`, which a client's read calls. It queues the read for `ask_for_reads`, a
+//! background task. `leader.rs` has the leader's side.
+//!
+//! `is_planted!` guards a deliberate bug that only tests can enable. It is false in production.
 
 mod leader;
 pub mod progress;
@@ -92,10 +97,14 @@ impl Reads {
         let rounds = Arc::new(Semaphore::new(MAX_ROUNDS as usize + 2));
         while let Some(first) = queue.recv().await {
             let Ok(turn) = rounds.clone().acquire_owned().await else { return };
+            // Let other ready tasks queue their reads too. `|| false` says that a round is never
+            // full.
             gatherer.gather(|| false).await;
             let mut waiting = vec![first];
             waiting.extend(std::iter::from_fn(|| queue.try_recv().ok()));
             let count = waiting.len();
+            // `times` has the latencies of recent rounds. With a distant leader, start the next
+            // round after a fraction of that latency.
             match times.get().shortest().filter(|time| *time >= DISTANT) {
                 None => self.run_round(waiting, &times).await,
                 Some(time) => {
@@ -126,6 +135,7 @@ impl Reads {
                     let mut recent = times.get();
                     recent.push(began.elapsed());
                     times.set(recent);
+                    // Reject a read index that contradicts this replica's last applied entry.
                     let applied =
                         self.core.applied_position().filter(|_| !is_planted!(IgnoresForks));
                     let fits = self.trust.check_history((position.term, position.index), applied);

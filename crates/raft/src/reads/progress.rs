@@ -1,4 +1,4 @@
-//! Whether a replica keeps up with its cluster.
+//! Whether a replica keeps up with its cluster, for health checks.
 //!
 //! Heartbeats do not show that: a replica with a full disk hears its leader and applies nothing.
 //! Nor does a read timeout show that it is stuck: a busy replica is late, but catches up. So the

@@ -1,9 +1,13 @@
 //! Decides when a member may leave for its [repair](super), after a scrub (a background check of
 //! all checksums) has found corruption in its store.
 //!
-//! The member still serves, and its repair will read all of the leader's data. If that is corrupt
-//! too, a second member would be lost. So the member leaves only as a follower, after a clean scrub
-//! of the leader, and with the leader's permission (the [turn](crate::trust::permits)).
+//! To leave is to give up the store, and get a new copy from the leader. The member still serves
+//! until then, and its repair will read all of the leader's data. If that is corrupt too, a second
+//! member would be lost. So the member leaves only as a follower, after a clean scrub of the
+//! leader, and with the leader's permission (the [turn](crate::trust::permits)).
+//!
+//! The node polls `can_be_spared`. That decides from the members' *reports*, which say whether each
+//! one votes (`takes_part`), and whether its store is distrusted (`doubt`).
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -87,6 +91,8 @@ impl Departure {
         Some(self.core.term() == term)
     }
 
+    /// Transfers this corrupt leader's leadership to an intact voter that has all applied entries,
+    /// if there is one.
     pub(crate) async fn hand_over_to_intact(
         &self,
         member_list: &KnownMembership,

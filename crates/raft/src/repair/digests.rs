@@ -1,5 +1,10 @@
 //! Detects diverged states, which checksums cannot: members hash their states at the same log
 //! entry, and compare these *digests*.
+//!
+//! A `Compare` entry in the Raft log starts a comparison. Each member that applies it keeps a
+//! *capture*, a view of its state at that entry. The task `compare_digests` hashes the capture, and
+//! polls the peers' reports for their digests. With self-repair, a member whose digest differs from
+//! a quorum's stops, and is repaired.
 
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -59,6 +64,7 @@ impl Digests {
                 next = self.core.state.next_capture().await;
                 continue;
             }
+            // A simulation hashes on the caller's thread, so it must not sleep.
             let (waits, mut bytes) = (matches!(self.core.blocking, Blocking::OnThreads), 0);
             let pace = move |more| {
                 bytes += more;
@@ -80,6 +86,7 @@ impl Digests {
             let Ok(hash) = hash.await else { return };
             let digest = (hash.applied.index().unwrap_or(0), hash.hash);
             self.reporter.set_digest(digest);
+            // A newer capture cancels the comparison of this one.
             next = tokio::select! {
                 biased;
                 next = self.core.state.next_capture() => next,

@@ -10,6 +10,10 @@
 //!
 //! A running replica repeats the comparison of histories while it has applied no entry of the
 //! current term. If another cluster lists it as a member, it queries that cluster's voters.
+//!
+//! A *report* is a member's description of its store and its log.
+//!
+//! `is_planted!` guards a deliberate bug that only tests can enable. It is false in production.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

@@ -3,6 +3,12 @@
 //! enter and a *floor*: the log position that it must reach before it may campaign. The
 //! [module](super) has the safety argument. A store's *generation* has a `count` that grows as the
 //! store is used, so a stale copy has a lower count than its peers remember.
+//!
+//! Start at `try_fence`. A *report* is a member's description of its store and its log. `doubt`
+//! says why a store is distrusted: it may lack its last writes (`Torn`), replace a lost one
+//! (`Emptied`), be an older copy (`Stale`), or be unusable (`Damaged`).
+//!
+//! `is_planted!` guards a deliberate bug that only tests can enable. It is false in production.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -200,6 +206,8 @@ impl Fence {
         Ok(())
     }
 
+    /// Durably records why the store is distrusted, or with `None` that it is trusted again. It
+    /// also records a new generation and the position of the admitting entry, if they are given.
     async fn store_doubt(
         &self,
         doubt: Option<DistrustReason>,

@@ -1,5 +1,7 @@
-//! Answers the calls of a member that is being [repaired](super): any member reports on its own
-//! store and log, and the leader permits the repair and readmits the member.
+//! Serves the calls of a member that is being [repaired](super) because its store may have lost
+//! data. Any member reports on its own store and log. The leader permits the repair (`Confirm`),
+//! and then readmits the member with a log entry (`Admit`) that records its *nonce*, the random ID
+//! of its store. A *scrub* checks all checksums of a store.
 
 use std::sync::Arc;
 
@@ -86,6 +88,7 @@ impl Readmission {
         served.map_or_else(Reply::from, to_reply)
     }
 
+    /// Whether a test has enabled the deliberate bug that readmits a member without a log entry.
     fn counts_old_vote(&self) -> bool {
         is_planted!(CountsOldVote) && self.core.metrics().state.is_leader()
     }
@@ -138,6 +141,8 @@ impl Readmission {
     }
 
     /// Lets a member begin its repair. `claimed` is the nonce of the store about to be admitted.
+    /// The process at the member's registered URL must have it, so that no other can take its
+    /// place.
     async fn permit_repair(&self, id: ReplicaId, claimed: Option<Nonce>) -> Result<(), Denial> {
         let cluster = self.core.peers.cluster().get().expect("a leader has a cluster");
         let (member_list, reports) = self.reporter.gather_reports(cluster).await;
@@ -175,6 +180,7 @@ impl Readmission {
 }
 
 fn to_reply(served: Served) -> Reply {
+    // A repair reply has no v2 index, hence the 0.
     let executed = |(reply, at)| Box::new(Indexed::new(Output::Repair(reply), 0, at));
     Reply::Executed(served.map(executed))
 }

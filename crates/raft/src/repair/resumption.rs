@@ -1,6 +1,14 @@
 //! The rules by which a member whose store may have lost data *resumes*: it returns without a
 //! leader's admission, once all voters have reported their logs. No I/O. The [module](super) has
 //! the safety argument.
+//!
+//! Each member's `Report` says why its store is distrusted (`doubt`), if it is. The store may lack
+//! its last writes (`Torn`), replace a lost one (`Emptied`), be an older copy (`Stale`), or be
+//! unusable (`Damaged`). `term_ends` has the last entry of each recent term in its log, and `life`
+//! identifies the run of its process. A *generation* is a store's version counter, which its peers
+//! record to detect stale copies.
+//!
+//! `is_planted!` guards a deliberate bug that only tests can enable. It is false in production.
 
 use identity::{ReplicaId, is_planted};
 
@@ -90,6 +98,7 @@ pub fn resumption(
 pub fn would_overwrite(me: ReplicaId, count: u64, reports: &Reports) -> bool {
     let own = &reports[&me];
     let fullest = reports.values().max_by_key(|it| it.last).unwrap_or(own);
+    // Only a repair skips this many generations, so another store has run as this member.
     let is_replaced = reports.values().any(|it| it.known_count >= count + SKIPPED_GENERATIONS / 2);
     let is_held = |last: Position| {
         let has_term = fullest.term_ends.iter().any(|end| end.0 == last.0);

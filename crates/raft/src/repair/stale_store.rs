@@ -26,6 +26,9 @@
 //! generation. The newest data has the same count if it has only been opened since the copy was
 //! taken, and the peer cannot distinguish the two. Even a learner that is starting must record
 //! every generation in full, because it may be the only peer that hears of the newest one.
+//!
+//! Start at `enter`, which a starting replica calls. A *fenced* replica may have lost data, and
+//! must be repaired before it announces.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -202,6 +205,7 @@ impl Announcer {
                 Ok(Reply::Announced { known, members: newest }) => {
                     self.discovery.hear(newest);
                     let of_this = known.get(&me).copied().unwrap_or_default();
+                    // `is_let_in_anyway` is a deliberate bug that only tests can enable.
                     // A peer that has not recorded this generation may know a generation that this
                     // store never had. That proves this store stale, unless the peer's own history
                     // may have forked.

@@ -1,4 +1,8 @@
 //! Builds the parts of a replica, and gives each the earlier ones that it needs.
+//!
+//! A *part* is a component with one job, such as reads, membership changes or repairs. `Replica`
+//! dereferences to `Parts`, which `Replica::start` builds once. The table in `lib.rs` says what
+//! each part's module does, and lists them in the order of their dependencies.
 
 use std::sync::Arc;
 

@@ -49,8 +49,8 @@ impl Replica {
         })
     }
 
-    /// Runs a write of the v2 API, if it can be done before the deadline. It fails below
-    /// [`TREE_LEVEL`](crate::TREE_LEVEL).
+    /// Runs a write of etcd's v2 API, if it can be done before the deadline. It fails while the
+    /// cluster's feature level is below [`TREE_LEVEL`](crate::TREE_LEVEL).
     pub fn write_node(
         &self,
         write: Write,
@@ -71,13 +71,15 @@ impl Replica {
         LogCommand::ImplicitWrite(write)
     }
 
-    /// Whether this put must be accepted so that memory can be freed.
+    /// Whether a full member must accept this put, because a compaction needs a new revision before
+    /// it can free memory.
     pub fn unblocks_compaction(&self, proposal: &mvcc::Proposal) -> bool {
         self.capacity.unblocks_compaction(proposal)
     }
 
-    /// Asks the leader to delay no entries for this replica, because watchers wait for them.
-    /// Resolves when it is time to repeat the request.
+    /// Asks the leader to send this replica new entries immediately, because watchers wait for
+    /// them. The leader otherwise delays them for followers that its quorum does not need. Resolves
+    /// when it is time to repeat the request.
     pub fn expedite(&self) -> LocalBoxFuture<'_, ()> {
         self.follower.expedite()
     }
@@ -87,7 +89,7 @@ impl Replica {
         self.reads.catch_up(deadline)
     }
 
-    /// Asks the other members for a token's last use, until one has seen it within `ttl`.
+    /// Asks the other members for a login token's last use, until one has seen it within `ttl`.
     pub fn find_token_use(
         &self,
         token: TokenId,
@@ -97,7 +99,7 @@ impl Replica {
         self.tokens.find_token_use(token, ttl, deadline)
     }
 
-    /// Validates and runs a command, if it can be done before the deadline.
+    /// Validates and runs a command of etcd's v3 API, if it can be done before the deadline.
     pub fn execute_v3(
         &self,
         command: &mvcc::Command,

@@ -1,4 +1,8 @@
-//! The entry point for messages from other replicas. Forwarded commands are batched again here.
+//! The entry point for messages from other replicas, which arrive in batches.
+//!
+//! The writes that a follower has forwarded arrive as one message each. They are regrouped here
+//! into `CommandBatch`es, whose commands share one future and one timer. `peer_calls.rs` serves all
+//! other calls.
 
 use std::time::Duration;
 
@@ -27,6 +31,7 @@ impl Replica {
     ) -> LocalBoxFuture<'_, Vec<Reply>> {
         Box::pin(async move {
             let mut replies: Vec<Option<Reply>> = vec![None; messages.len()];
+            // `admitted` is the cluster ID with which a command has already passed the checks.
             let (mut batches, mut others, mut admitted) = (Vec::new(), Vec::new(), None);
             for (at, Message { cluster, call }) in messages.into_iter().enumerate() {
                 // The check is the same for all commands of one sender and cluster.
@@ -64,6 +69,9 @@ impl Replica {
             if !batches.is_empty() {
                 self.note_forwarder(from);
             }
+            // Each command's tag has its position in `replies`, whether it came as a `Call::Submit`
+            // (which gets another kind of reply), and the ID by which its sender finds it in the
+            // log.
             let write = async |batch: CommandBatch<(usize, bool, Option<WriteId>)>| {
                 let ids = batch.tags.iter().map(|(.., id)| *id).collect();
                 let deadline = Instant::now() + batch.timeout;
@@ -86,6 +94,8 @@ impl Replica {
 
     /// Stops delaying entries to a follower that has forwarded a write, since it waits to apply it.
     pub(crate) fn note_forwarder(&self, from: ReplicaId) {
+        // From level 3 on, the reply tells the follower of the commit. Below that, the follower
+        // needs the commit index without delay too, as a reader does.
         match self.core.state.feature_level() >= LEVEL_3 {
             true => self.thrifty.note_writer(Instant::now(), from),
             false => self.thrifty.note_reader(Instant::now(), from),

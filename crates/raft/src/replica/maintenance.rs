@@ -1,4 +1,8 @@
 //! The entry points for operators' requests, and for the node's background work.
+//!
+//! Each method delegates to the part of the replica that does the work. A *scrub* checks all
+//! checksums of a store. A member whose store is corrupt or lost is *repaired*: it gets a new
+//! store, which the leader *admits* with a log entry.
 
 use std::time::Duration;
 
@@ -108,7 +112,7 @@ impl Replica {
         self.reads.until_no_quorum()
     }
 
-    /// Whether its store has been admitted since the last call.
+    /// Whether a leader has admitted this replica's new store since the last call.
     pub fn take_admission(&self) -> bool {
         self.trust.take_admission()
     }

@@ -1,4 +1,6 @@
-//! Passes each call of another replica to the part that serves it. Start at `answer`.
+//! Passes each call of another replica to the part that serves it. `dispatch.rs` validates a call,
+//! and then passes it to `answer`, unless it is a forwarded write. A leader also passes its own
+//! membership changes here.
 
 use std::time::Duration;
 
@@ -19,6 +21,7 @@ impl Replica {
     #[expect(clippy::result_large_err, reason = "`Ok` is just as large")]
     pub(crate) async fn answer(&self, from: ReplicaId, call: Call) -> Result<Reply, Reply> {
         let deadline = |timeout_ms: u32| Instant::now() + Duration::from_millis(timeout_ms.into());
+        // A store is displaced if its directory was deleted, moved or mounted over.
         if self.capacity.is_displaced() && !is_served_while_displaced(&call) {
             return Err(refused(storage::DISPLACED));
         }
@@ -66,6 +69,7 @@ impl Replica {
                 Reply::Joined(noted.await.map_err(refused)?)
             }
             Call::Hello => {
+                // The sender may have watchers, so for a while it gets new entries without delay.
                 if self.core.state.members().url(from).is_some() {
                     self.thrifty.note_watcher(Instant::now(), from);
                 }
@@ -87,6 +91,7 @@ impl Replica {
         request: PeerRequest,
         deadline: Instant,
     ) -> Result<Reply, Reply> {
+        // A response travels as opaque bytes in a command's output, without an index or position.
         let respond = |response: PeerResponse| {
             let output = Output::Envelope(Envelope::seal(&response));
             Reply::Executed(Ok(Box::new(Indexed::new(output, 0, None))))
@@ -127,6 +132,7 @@ impl Replica {
             PeerRequest::Unknown(_) => return Err(refused(UnknownMessage)),
             PeerRequest::Write { .. } => unreachable!("commands go in batches"),
         }
+        // `Leadership` is the older form of its requests, whose senders expect a plain `Noted`.
         Ok(match request {
             PeerRequest::Leadership(_) => Reply::Noted,
             _ => respond(PeerResponse::Recorded),

@@ -1,4 +1,8 @@
 //! Starts a replica, and runs its background tasks.
+//!
+//! The node opens the store and starts its storage thread. `Replica::start` then starts openraft on
+//! that store, and builds the other parts around it. The replica does not vote or serve yet when
+//! this returns: the task `tend` first finds its cluster, and has a quorum confirm its store.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -78,6 +82,7 @@ impl Replica {
             let first_last = lock(&log).last.map(crate::types::position_of);
             let stored =
                 lock(&log).cluster_record.as_ref().map(|cluster_record| cluster_record.cluster);
+            // Determine whether the store may have lost data, and so needs a repair.
             let initial = first_condition(state.disk(), &settings, stored, first_last);
             let initial = initial.map_err(|error| StartError::Raft(error.to_string()))?;
             // Forwarded writes need a sender ID that is unique to this run. The store's tag is
@@ -138,6 +143,7 @@ impl Replica {
     }
 
     async fn replace_dead_leaders(self) {
+        // `true` is `is_voter`: only voters campaign in a failover.
         self.failover.replace_dead_leaders(async || self.trust.prepare_campaign(true).await).await;
     }
 

@@ -1,4 +1,11 @@
-//! What a replica reports about itself and its cluster.
+//! What a replica reports about itself and its cluster. Most methods delegate to one of its parts.
+//!
+//! A replica *participates* (`takes_part`) once a quorum has confirmed that its store is current. A
+//! replica whose store may have lost data is *fenced*: it must not vote until it is repaired. A
+//! *nonce* is a store's random ID, a *profile* is a member's name and client URLs, and the *feature
+//! level* says which data formats and messages the cluster may use.
+//!
+//! `is_planted!` guards a deliberate bug that only tests can enable. It is false in production.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
@@ -204,7 +211,8 @@ impl Replica {
         self.capacity.is_left_behind()
     }
 
-    /// Whether this replica should turn all clients away.
+    /// Whether this replica should reject all clients, because its data directory is gone and a
+    /// quorum of the others can serve.
     pub fn turns_clients_away(&self) -> bool {
         self.capacity.turns_clients_away()
     }

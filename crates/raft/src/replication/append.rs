@@ -1,4 +1,8 @@
 //! How a follower accepts its leader's entries and heartbeats.
+//!
+//! openraft does the appending. This file adds three things around it: a large backlog is appended
+//! in steps that fit into memory, pipelined messages are put back in order, and heartbeats fail
+//! while the disk hangs. Start at `append_in_steps`, which serves each AppendEntries request.
 
 use std::time::Duration;
 

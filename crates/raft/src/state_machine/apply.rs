@@ -9,6 +9,8 @@
 //! has forwarded to the leader, and whose output it takes from its own log. The *restore mark* says
 //! which restore is in progress, if any, and so which commands are *admitted*. A *nonce* is the
 //! random number that identifies a member's store.
+//!
+//! `is_planted!` guards a deliberate bug that only tests can enable. It is false in production.
 
 use std::sync::Arc;
 
@@ -37,7 +39,8 @@ const MAX_APPLIED_BYTES: usize = 4 << 20;
 #[derive(Clone, Copy)]
 enum Awaited<'a> {
     All,
-    /// The positions and ID numbers of this replica's forwarded writes, sorted by position.
+    /// The writes that this replica has forwarded: each one's position in the entry, and the number
+    /// of its write ID. They are sorted by position.
     Claims(&'a [(usize, u64)]),
 }
 
@@ -130,6 +133,7 @@ impl<'a> Application<'a> {
                 self.are_members_changed |= published == Published::Noted;
                 Ok(Response::Published(published))
             }
+            // A raise can only increase the feature level, the v2 index or the restore mark.
             Payload::Normal(Request::Raise(raise)) => {
                 *level = raise.level().max(*level);
                 self.has_skipped = raise.index_floor() > self.rows.index;
@@ -137,6 +141,7 @@ impl<'a> Application<'a> {
                 if raise.restore_mark() > self.summary.restore {
                     self.summary.restore = raise.restore_mark();
                     self.rows.set_row(RESTORE_MARK.into(), Some(self.summary.restore));
+                    // `admits(None)` says that clients may write, so the restore has ended.
                     if self.summary.restore.admits(None) {
                         self.v3.end_restore();
                     }
@@ -217,6 +222,8 @@ impl<'a> Application<'a> {
         }
     }
 
+    /// Applies a request for a comparison, or readmits a member under a new nonce if its recorded
+    /// nonce is still `replaces`. Returns whether the call took effect.
     fn repair(&mut self, call: &RepairCall) -> bool {
         self.is_compared |= *call == RepairCall::Compare;
         let RepairCall::Admit { id, replaces, nonce } = *call else { return self.is_compared };
@@ -227,6 +234,7 @@ impl<'a> Application<'a> {
         is_admitted
     }
 
+    /// Applies a restore's batch of v2 writes, and returns the errors of the rejected ones.
     fn load(&mut self, writes: &[Write]) -> Result<Vec<Error>, StoreError> {
         let (needs_previous, mut rejected) = (self.rows.needs_previous, Vec::new());
         for write in writes {

@@ -1,9 +1,15 @@
 //! Derives the outcome of this replica's forwarded writes from the applied entries. No I/O.
 //!
+//! A follower forwards each write to the leader with an ID, and the leader ends the entry with
+//! *receipts*, which list the IDs of its commands. So if the leader's reply is lost, the follower
+//! can still find the write's output in its own log.
+//!
 //! A write is appended only in the term of its [`WriteId`], and terms never decrease along the
 //! committed log. So once an entry of a later term is applied, the write has either been applied
 //! or never will be. In the second case it may be sent again. A snapshot hides the entries that it
 //! covers, so after one is installed, not having seen a write's ID proves nothing.
+//!
+//! `is_planted!` guards a deliberate bug that only tests can enable. It is false in production.
 
 use std::collections::BTreeMap;
 
@@ -39,6 +45,7 @@ pub struct ForwardedWrites {
 struct Batch {
     term: u64,
     may_be_in_snapshot: bool,
+    /// Whether the leader has promised not to append these writes. See `note_revoked`.
     is_revoked: bool,
     outputs: Vec<Option<Indexed<Output>>>,
 }

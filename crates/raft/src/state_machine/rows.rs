@@ -1,4 +1,6 @@
-//! The kinds of rows in a replica's state, and the prefixes that distinguish them.
+//! The kinds of *rows* (key-value pairs on disk) in a replica's applied state, and the prefixes
+//! that distinguish them. `state_number` selects the state, since each installed snapshot gets a
+//! new one.
 //!
 //! A *record* (a v2 key's value and indices) is stored under its key, without a prefix. Keys are
 //! UTF-8, so none begins with the prefix of another kind of row, and those rows sort after all
@@ -26,7 +28,7 @@ pub const DIRECTORY: u8 = 0xfb;
 const KEY_LEASE: u8 = 0xfc;
 /// The prefix of a directory's lease.
 const DIRECTORY_LEASE: u8 = 0xfd;
-/// The prefix of a request table.
+/// The prefix of a request table: a key's recent requests, which are kept to detect retries.
 const REQUESTS: u8 = 0xfe;
 /// The prefix of a slot in the ring that limits how many absent keys keep their request tables.
 const SLOT: u8 = 0xff;

@@ -61,8 +61,8 @@ impl Sweep {
         self.prefix_of(row).is_some() && !self.kept.contains(row)
     }
 
-    /// Removes the rows from the disk and the cache. The result does not depend on where an
-    /// earlier run was interrupted.
+    /// Removes the rows from the state with the number `state`, and from the cache. The result does
+    /// not depend on where an earlier run was interrupted.
     pub fn run(
         &self,
         disk: &Disk,
@@ -85,7 +85,8 @@ impl Sweep {
     }
 }
 
-/// Removes as many rows as fit into one commit. Removed keys keep their request tables.
+/// Removes as many rows as fit into one commit. A removed key keeps its request table (its recent
+/// requests, for detecting retries), which takes a slot in the ring that limits such tables.
 fn remove_some<'a>(
     disk: &Disk,
     state: u32,

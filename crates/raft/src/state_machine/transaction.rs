@@ -1,8 +1,14 @@
-//! `Transaction`: the rows as the commands of one commit see them, with their unwritten changes.
+//! `Transaction`: the rows (key-value pairs of the applied state) as the commands of one commit see
+//! them, with their unwritten changes. `apply.rs` runs committed entries on it, and the store then
+//! writes its `Effects`.
 //!
-//! It implements the storage traits of the v2 tree (`Nodes`, `NodesMut`). A read tries the changes,
-//! then the in-memory copies (`CachedRows`), then the disk. A *record* is a key's row, a *lease* is
-//! a TTL, and a *sweep* removes the rows of a deleted directory after the commit.
+//! It implements the storage traits of etcd's v2 tree (`Nodes`, `NodesMut`). A read tries the
+//! changes, then the in-memory copies (`CachedRows`), then the disk. Directories and leases are
+//! always in memory. A *record* is a key's row, a *lease* is a TTL, and a *sweep* removes the rows
+//! of a deleted directory after the commit. A key's *request table* has its recent requests, so
+//! that retries are detected.
+//!
+//! `is_planted!` guards a deliberate bug that only tests can enable. It is false in production.
 
 use std::collections::BTreeMap;
 

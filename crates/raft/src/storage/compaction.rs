@@ -1,4 +1,6 @@
-//! Decides when a snapshot is due, and which of the entries that it covers are kept.
+//! Decides when a snapshot is due, and which of the Raft log entries that it covers are kept. The
+//! replica's background task polls `is_snapshot_due` and `purge_upto`, and has openraft act on
+//! them.
 //!
 //! Sending entries to a slightly lagging member is cheaper than sending a snapshot. So some entries
 //! before the newest snapshot are kept, bounded in number and in bytes. The rest are purged, and a
@@ -111,6 +113,7 @@ impl Retention {
         self.is_trimmed()
     }
 
+    /// Whether the log is large, and is to be trimmed because the store is idle or on request.
     fn is_trimmed(&self) -> bool {
         let is_requested = lock(&self.trims_until).is_some_and(|end| Instant::now() < end);
         let log_bytes = lock(&self.log).sizes.bytes();
@@ -143,9 +146,11 @@ impl Retention {
         let (newest, purged, state_bytes) = (self.newest()?, self.purged(), self.state_bytes());
         let keep_bytes = self.limit(self.keep_bytes, FULL_KEEP_BYTES);
         let last_beyond = |bytes| lock(&self.log).sizes.last_beyond(newest, bytes);
+        // Begin with the usual bounds, and then apply the exceptions listed at the top.
         let mut upto = newest.checked_sub(self.keep_entries).max(last_beyond(keep_bytes));
         let positions = Vec::from_iter(lock(&self.positions).values().copied());
         let can_catch_up = |it: &Option<u64>| *it >= purged && !self.is_snapshot_better(*it);
+        // The position of the furthest-behind member that should still get entries, not a snapshot.
         let needed = positions.into_iter().filter(can_catch_up).min().unwrap_or(Some(newest));
         if self.is_trimmed() {
             upto = upto.max(last_beyond(REST_BYTES).min(needed));

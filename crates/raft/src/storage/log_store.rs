@@ -1,5 +1,9 @@
 //! The adapter through which openraft uses the Raft log. Entries in memory are read directly, and
 //! everything else is a [`Job`] for the storage thread.
+//!
+//! `SharedLog` is the log's in-memory part: its bounds, the vote, the size of each entry, and the
+//! newest entries (the *tail*). A change to the entries updates it first, so that openraft can read
+//! them before they are durable.
 
 use std::fmt::Debug;
 use std::io;

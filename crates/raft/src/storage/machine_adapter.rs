@@ -1,4 +1,9 @@
 //! The adapter through which openraft applies entries and handles snapshots.
+//!
+//! All changes run as jobs on the storage thread. There are no snapshot files: the applied state on
+//! disk, which consists of *rows* (key-value pairs), serves as the snapshot. A received snapshot is
+//! `Staged` alongside the current state until it is installed. A `Summary` is a state's metadata,
+//! such as its last applied entry.
 
 use std::io;
 use std::sync::Arc;
@@ -118,6 +123,7 @@ impl SnapshotBuilder {
     pub(crate) async fn moment(&self) -> io::Result<(DiskView, Summary)> {
         let (moment, is_there) = oneshot::channel();
         let state = self.state.clone();
+        // On the storage thread, no entry can be applied between taking the view and the summary.
         let look = move || drop(moment.send(state.view()));
         self.jobs.send(Job::Look(Box::new(look))).await?;
         is_there.await.map_err(io::Error::other)

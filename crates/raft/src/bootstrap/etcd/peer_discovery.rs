@@ -1,8 +1,14 @@
-//! Tracks the peers of a member that has no cluster, and decides whether it may bootstrap one.
+//! Tracks the peers of a `gryadka-etcd` member that has no cluster, and decides whether it may
+//! bootstrap one. The server polls the peers, records their responses and calls here, and asks
+//! `next` for a step of the *agreement*, the Paxos round that chooses the new cluster. No I/O.
 //!
 //! A member without data must not bootstrap while there is evidence (a *sign*) that its cluster
 //! already exists, such as a call from one of its members. Clusters that share only this member's
 //! URL are *foreign*, and are not such evidence.
+//!
+//! The *flags* are the member's settings, such as `--initial-cluster`. `listened` is how long it
+//! has been polling its peers and listening for calls. A *nonce* is the random ID of a member's
+//! store.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -71,8 +77,7 @@ pub struct PeerDiscovery {
 }
 
 impl PeerDiscovery {
-    /// Creates a lookout from the URLs that [`PeerDiscovery::member_urls`] returned before a
-    /// restart.
+    /// Starts from the URLs that [`PeerDiscovery::member_urls`] returned before a restart.
     pub fn remembering(member_urls: &[HttpUrl]) -> PeerDiscovery {
         let mut peer_discovery = PeerDiscovery::default();
         for url in member_urls {
@@ -146,6 +151,7 @@ impl PeerDiscovery {
     fn needs(&self, may_be_repaired: bool, listened: Duration, is_settled: bool) -> RequiredVoters {
         let is_converting = self.heard.values().any(|peer| *peer == PeerStatus::Converting);
         let has_waited = is_settled && (!is_converting || listened >= CONVERSION_TIMEOUT);
+        // `false` is `is_alone`, so only a sign counts as an obstacle, and a short wait does not.
         match self.evidence.obstacle(false, listened) {
             Some(sign) if may_be_repaired => RequiredVoters::All(sign.to_string()),
             None if may_be_repaired && !self.awaits_restore => RequiredVoters::All(
@@ -204,6 +210,7 @@ impl PeerDiscovery {
         Some(*cluster).filter(|it| Some(*it) != self.own)
     }
 
+    /// Records the result of polling `url`. `status` is `None` if it did not respond.
     pub fn note_response(&mut self, url: &HttpUrl, status: Option<PeerStatus>, listened: Duration) {
         self.tried.insert(url.clone());
         let Some(status) = status else { return drop(self.heard.remove(url)) };
@@ -250,6 +257,7 @@ impl PeerDiscovery {
         }
     }
 
+    /// Records a call as a sign, unless its cluster is foreign or it is meant for another member.
     pub fn note_call(&mut self, me: &Candidate, call: ClusterCall) {
         let ClusterCall { cluster, from, to, members } = call;
         if self.foreign.values().any(|foreign| *foreign == cluster) {
@@ -262,6 +270,7 @@ impl PeerDiscovery {
         let is_meant = to == me.id
             || self.announced.get(&to).is_none_or(|url| listed(me.id).any(|own| own == url));
         let url = self.announced.get(&from).or(listed(from).next());
+        // `Empty` clears a sign under the caller's bare ID, whose URL may be known by now.
         self.evidence.observe(Peer::Caller(from), Observation::Empty);
         if is_meant {
             let peer = url.cloned().map_or(Peer::Caller(from), Peer::At);

@@ -1,4 +1,4 @@
-//! The steps of one transfer of leadership (§3.10 of the dissertation).
+//! The steps of one transfer of leadership (§3.10 of Ongaro's Raft dissertation).
 //!
 //! 1. The leader serves as usual until its successor keeps up with the commits.
 //! 2. It delays new entries, and finishes those in flight. Reads go on.
@@ -9,6 +9,8 @@
 //! a failed transfer costs no request and no election. If it has not reached step 3, it starts
 //! over. openraft's own transfer cannot be cancelled, which is why the leader sends the request
 //! itself.
+//!
+//! `is_planted!` guards a deliberate bug that only tests can enable. It is false in production.
 
 use std::pin::pin;
 use std::time::Duration;

@@ -17,6 +17,8 @@
 //!
 //! Start at `Policy::advise`. The *successor* is the best follower to hand over to, and the
 //! *preferred* voter is a fit successor with a higher priority than the leader's.
+//!
+//! `is_planted!` guards a deliberate bug that only tests can enable. It is false in production.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -99,6 +101,8 @@ impl Voter {
 }
 
 impl Voters<'_> {
+    /// Whether a quorum of caught-up voters has faster disks than `voter`. A `fraction` of 1
+    /// applies the full thresholds, for a leader, and 2 applies half of them, for a successor.
     fn is_slow(&self, voter: &Voter, fraction: u32) -> bool {
         let all = self.followers.iter().chain([&self.leader]);
         let faster = all.filter(|it| it.is_caught_up && voter.is_slower_than(it, fraction));

@@ -1,5 +1,8 @@
 //! Stores the inputs for choosing a leader, each valid for a limited time: the followers' reported
-//! priorities and connectivity, and an operator's choice. No I/O.
+//! priorities and connectivity (their *standings*), and an operator's choice (a *pin*). No I/O.
+//!
+//! Each replica has one `Preferences`. As a follower, it uses them to decide when to report. As the
+//! leader, it passes them to `policy.rs`, which decides whether to hand over to a better member.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -3,6 +3,11 @@
 //! the transfer with `handover.rs`. To *pin* a leader is to record that an operator chose it. A
 //! follower's *standing* is what it reports to its leader: its priority, and the number of voters
 //! with which it lacks two-way contact (`unreached`).
+//!
+//! A *feature level* says which messages the cluster's members may use. `thrifty` delays entries to
+//! the followers that a quorum does not need, and measures each follower's append time.
+//!
+//! `is_planted!` guards a deliberate bug that only tests can enable. It is false in production.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -106,6 +111,7 @@ impl Placement {
 
     /// Transfers leadership to a follower. Returns whether `to` leads by the deadline.
     pub async fn transfer_to(&self, to: ReplicaId, deadline: Instant) -> bool {
+        // Stop delaying entries to the successor, because writes will wait until it has them all.
         self.thrifty.note_successor(to, deadline);
         let append_time = self.thrifty.append_time(Instant::now(), to, self.consensus.term());
         let usual = self.quorum.reachability.distance(to).max(append_time.unwrap_or_default());
@@ -188,6 +194,7 @@ impl Placement {
         let Some(url) = self.consensus.url_of(to) else { return false };
         let reply = self.peers.call(to, &url, Lane::Control, Call::Probe, STEP_TIMEOUT).await;
         let Ok(Reply::Probed(said)) = reply else { return false };
+        // A full member qualifies only if this leader is full too.
         said.can_lead() || said.is_full && self.state.disk().rejects_growth()
     }
 

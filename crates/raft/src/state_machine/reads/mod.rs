@@ -1,5 +1,9 @@
-//! Reads of the v2 tree on this replica. Each reports an index at which its result was exactly
+//! Reads of etcd's v2 tree on this replica. Each reports an index at which its result was exactly
 //! the state, so a watch from the next index neither misses nor repeats a change.
+//!
+//! A *node* is a key or a directory. The state consists of sorted *rows*. A key's row (its
+//! *record*) is stored under its name, and the rows of directories and *leases* (TTLs) have a tag
+//! byte before theirs. A directory need not be stored: a key below it implies it.
 
 mod page;
 
@@ -117,6 +121,7 @@ struct Reader<'a> {
     state: &'a State,
     view: Arc<DiskView>,
     summary: Summary,
+    /// Whether any key has a TTL. If not, reads need not look for one.
     has_key_leases: bool,
 }
 
@@ -136,6 +141,8 @@ impl<'a> Reader<'a> {
         Space::State(self.summary.state_number)
     }
 
+    /// Attaches the index to a result. The view may have records that are newer than the summary,
+    /// so `newest`, the highest modified index in the result, counts too.
     fn indexed<T>(&self, newest: u64, value: T) -> Indexed<T> {
         Indexed::new(value, self.index().max(newest), self.summary.applied.position())
     }

@@ -77,6 +77,7 @@ struct Visible {
     /// than put records (the rows of v2 keys). Other commits need no view: a reader that sees a
     /// record newer than the summary reports that record's index instead of the summary's.
     isolated: Option<Arc<DiskView>>,
+    /// Whether the rows are being replaced by a snapshot.
     is_being_replaced: bool,
     catch_up_limits: CatchUpLimits,
 }
@@ -335,6 +336,7 @@ impl State {
 
     /// Hashes all rows. Replicas with the same records and request tables get the same hash.
     pub fn hash(&self) -> Result<StateHash, StoreError> {
+        // The closures say that the hashing is never canceled and never pauses.
         self.capture().map_err(broken_state)?.hash(&|| true, |_| ())
     }
 

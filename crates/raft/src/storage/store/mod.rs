@@ -15,6 +15,8 @@
 //!
 //! Start at `Store::stage_jobs`. To *stage* a write is to pass it to the disk without a sync. A
 //! *fact* is a named value of metadata, such as the vote or the last purged entry.
+//!
+//! `is_planted!` guards a deliberate bug that only tests can enable. It is false in production.
 
 mod apply;
 mod install;
@@ -128,9 +130,12 @@ impl Store {
                             self.stage_writes(std::mem::take(&mut group.writes))?;
                         }
                     }
+                    // Other members learn of entries and votes, so the sync may advance the store's
+                    // generation, the counter by which they detect a stale copy of it.
                     group.staged.takes_part = true;
                     group.then(move || done.io_completed(Ok(())));
                 }
+                // Records which cluster this replica belongs to.
                 Job::Belong(cluster_record, done) => {
                     put_fact(&mut group.writes, fact::CLUSTER, &cluster_record);
                     let log = self.log.clone();
@@ -139,6 +144,7 @@ impl Store {
                         tell(done, ());
                     });
                 }
+                // Records the generations (store versions) that other members have announced.
                 Job::Note(announced, done) => {
                     let generations = &mut lock(&self.log).generations;
                     if generations.note_all(&announced) {
@@ -169,6 +175,7 @@ impl Store {
                     tell(done, ());
                 }
                 Job::Look(look) => look(),
+                // Frees some of the v3 versions that have been compacted.
                 Job::Reclaim(done) => self.reclaim(done, &mut group)?,
                 Job::Install(meta, snapshot, done) => {
                     self.finish(&mut group)?;
@@ -184,7 +191,8 @@ impl Store {
     fn put_entry(&self, writes: &mut Writes, entry: &Entry) -> Result<(), StoreError> {
         let level = level_of(entry);
         writes.put_shared(Space::Log, key_of(entry.log_id.index), level, &Formatted(entry));
-        // The store already records the applied level, so skip `stamp`, which costs a read.
+        // `stamp` records the level, so that an older release rejects the store. It costs a read,
+        // and the applied level is already recorded.
         if level <= self.state.feature_level() { Ok(()) } else { self.disk.stamp(level, writes) }
     }
 

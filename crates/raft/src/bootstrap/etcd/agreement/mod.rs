@@ -1,16 +1,19 @@
-//! How a majority of the initial members agrees on a new cluster. No I/O and no clock.
+//! How a majority of the initial members of `gryadka-etcd` agrees on a new cluster. Each either is
+//! empty or has converted an etcd data directory, and its `Origin` describes its members and data.
+//! No I/O and no clock. Start at `Candidate::next`.
 //!
-//! They choose one [`BootstrapRecord`] by single-decree Paxos. Each member publishes its durable
-//! [`Candidate`], reads the other members' candidates, and takes one [`Step`] at a time. A reading
-//! may be outdated, like a delayed message. The charter's "founders" are the initial voters.
+//! They choose one [`BootstrapRecord`], the *charter*, by single-decree Paxos. Each member
+//! publishes its durable [`Candidate`], reads the other members' candidates, and takes one [`Step`]
+//! at a time. A reading may be outdated, like a delayed message. The charter's *founders* are the
+//! initial voters. A *nonce* is the random number that identifies a member's store.
 //!
 //! 1. **No acknowledged write is lost.** Each member has replayed its whole etcd log. One proposes
 //!    only with the promises of a majority whose logs are no more complete than its own, as in a
 //!    Raft election (§5.4.1 of the Raft paper). A member locks etcd out before its first promise.
 //! 2. **The founders start equal.** Those with exactly the charter's state keep it. The others
 //!    discard theirs, and get a snapshot from the first leader.
-//! 3. **An emptied member counts towards no quorum.** The charter names the random nonce of each
-//!    founder. Every other member is admitted through the Raft log, like an added one.
+//! 3. **A member that has lost its data counts towards no quorum.** The charter names the nonce of
+//!    each founder. Every other member is admitted through the Raft log, like an added one.
 //! 4. **Nobody takes a step while a listed member responds with another history**: as etcd, from an
 //!    earlier cluster, or with contradicting data. If the latter two leave a member no majority, it
 //!    exits, which lets a majority that agrees go on.
@@ -129,8 +132,9 @@ impl Candidate {
         }
         let highest = peers.iter().map(|it| it.promise).fold(self.promise, Ord::max);
         let voters = peers.iter().filter(|it| it.origin.voters.contains(&it.id));
-        // Under `Needs::All`, promise only once all voters are present. A leader that would settle
-        // for fewer voters must then wait too, because it cannot propose without promises.
+        // Under `RequiredVoters::All`, promise only once all voters are present. A leader that
+        // would settle for fewer voters must then wait too, because it cannot propose without
+        // promises.
         let may_follow = !matches!(needs, RequiredVoters::All(_)) || self.absent(&peers).is_empty();
         match voters.max_by_key(|it| (it.origin.position(), it.id)) {
             Some(best) if best.id == self.id => self.lead(&peers, highest, heard, needs),
@@ -310,6 +314,7 @@ impl Candidate {
         Step::Accept(highest, earlier.map_or_else(|| self.draft(&voters, heard), |it| it.1.clone()))
     }
 
+    /// Builds a new charter from this member's origin, with `voters` as its founders.
     fn draft(&self, voters: &[&Candidate], heard: &Statuses) -> BootstrapRecord {
         let voters = voters.iter().filter(|it| self.origin.voters.contains(&it.id));
         let founders = BTreeMap::from_iter(voters.map(|it| (it.id, it.nonce)));
@@ -332,6 +337,7 @@ impl Candidate {
         &self.origin.all_voters() - &peers.iter().map(|it| it.id).collect()
     }
 
+    /// The message that says what this member is waiting for.
     fn missing(&self, peers: &[&Candidate], needs: &RequiredVoters) -> String {
         let describe =
             |id| Some(format!("member {id:x} at {}", self.origin.members.get(&id)?.first()?));

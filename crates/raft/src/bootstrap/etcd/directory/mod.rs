@@ -5,8 +5,11 @@
 //! store. The member's [`Identity`] is written last, so after a crash the earlier actions are
 //! repeated. Nothing here ever chooses between two sets of data.
 //!
-//! To *guard* a directory is to set etcd's files aside and lock etcd out. A *charter* is the
-//! initial state of a new cluster, on which its members agree (`bootstrap/etcd/agreement/mod.rs`).
+//! `gryadka-etcd` can start on etcd's data directory, and then *converts* etcd's files into its own
+//! *store*. To *guard* a directory is to set etcd's files aside and lock etcd out. A *charter* is
+//! the initial state of a new cluster, on which its members agree
+//! (`bootstrap/etcd/agreement/mod.rs`). The *repair record* is a file outside the store, in which
+//! self-repair keeps the cluster's members.
 
 #[cfg(test)]
 mod tests;
@@ -29,6 +32,7 @@ pub const IDENTITY_FILE: &str = "member.json";
 pub struct Identity {
     pub id: ReplicaId,
     pub members: BTreeMap<ReplicaId, HttpUrl>,
+    /// Whether the member joins a running cluster, instead of being one of its initial members.
     pub join: bool,
 }
 
@@ -145,6 +149,7 @@ pub enum Action {
     /// records its identity instead.
     Bootstrap {
         source: Source,
+        /// Whether to bootstrap a cluster of only this member, for `--force-new-cluster`.
         is_alone: bool,
         member_urls: Vec<HttpUrl>,
     },
@@ -154,6 +159,7 @@ pub enum Action {
         keeps_state: bool,
     },
     WriteIdentity(Identity),
+    /// Deletes the identity file of release 0.3.0.
     DeleteConverted,
     /// Renames the [`Record`], because a store that has served must never bootstrap again.
     RetireRecord,
@@ -168,11 +174,13 @@ pub enum Action {
 pub enum Error {
     /// Both this server and etcd may hold writes that the other lacks.
     Conflict,
+    /// etcd is locked out, but this server's own directory is missing.
     DirectoryGone,
     StoreGone,
     ConvertedStoreGone,
     /// A conversion is unfinished, and etcd's files are gone.
     Unfinished,
+    /// There is a store directory, but neither an identity file nor a bootstrap record.
     IdentityMissing,
     /// An error message from a file, a setting or the cluster.
     Other(String),
