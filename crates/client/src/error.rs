@@ -9,9 +9,9 @@ use rustls::InvalidMessage::InvalidContentType;
 
 use super::security::AUTHORITIES_VARIABLE;
 
-/// How the message of a failed [`ClusterPin::check`](crate::ClusterPin::check) begins. It marks
-/// the error, because programs match [`ErrorKind`] and [`ClientError`] exhaustively, so neither can
-/// gain a variant or a field.
+/// The start of the message of a failed [`ClusterPin::check`](crate::ClusterPin::check). This
+/// prefix identifies the error, because applications match [`ErrorKind`] and [`ClientError`]
+/// exhaustively, so neither can gain a variant or a field.
 pub(super) const CLUSTER_MISMATCH: &str = "cluster ID mismatch";
 
 /// A request that got no usable response.

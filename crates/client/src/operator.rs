@@ -24,6 +24,7 @@ pub struct Operator {
     url: String,
     client: awc::Client,
     authorization: Option<String>,
+    /// Holds the expected cluster ID, so that a response from another cluster is rejected.
     pin: Option<ClusterPin>,
 }
 
@@ -130,7 +131,8 @@ impl Operator {
         self.answer(request.send(), timeout).await
     }
 
-    /// The `X-Etcd-Index` of a linearizable read; `None` if the response has none.
+    /// The `X-Etcd-Index` of a linearizable read; `None` if the response has none. The key that it
+    /// reads need not exist, because a 404 carries the index too.
     pub async fn etcd_index(&self, timeout: Duration) -> Result<Option<u64>, OperatorError> {
         let sent =
             self.request(Method::GET, "/v2/keys/_absent?quorum=true").timeout(timeout).send().await;

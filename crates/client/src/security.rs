@@ -1,4 +1,5 @@
-//! The credentials of clients: one default for the process, or their own per connection.
+//! The TLS certificates and tokens of clients, and the HTTP clients that are built with them. A
+//! process has one default set of credentials, and a connection may have its own instead.
 
 use std::env;
 use std::net::IpAddr;
@@ -51,6 +52,7 @@ impl Security {
 /// A [`Security`] in the form that connections use.
 #[derive(Clone)]
 struct Prepared {
+    /// The certificates from which `tls` was built.
     source: Option<Tls>,
     tls: Option<Arc<rustls::ClientConfig>>,
     token: Option<String>,
@@ -233,7 +235,8 @@ pub fn handshake_settings(target: &Uri) -> Option<(Arc<rustls::ClientConfig>, St
     Some((Credentials::default().tls()?, name))
 }
 
-/// A URI whose host can be the server name of a TLS handshake with `target`.
+/// A URI whose host can be the server name of a TLS handshake with `target`. rustls rejects an IPv6
+/// address in brackets, so that is replaced by an alias, which the verifier maps back.
 pub(crate) fn for_handshake(target: &Uri) -> Uri {
     let bracketed = target.host().and_then(|host| host.strip_prefix('['));
     // Certificates do not contain zone IDs.

@@ -1,4 +1,4 @@
-//! Watches that survive the loss of a node and of the server's event history.
+//! Watches of etcd's v2 API that survive the loss of a node and of the server's event history.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -13,6 +13,7 @@ use super::position::Position;
 use super::request::{Request, path};
 use crate::{ClientError, Entry, ErrorKind, Retries};
 
+/// etcd's error code (not an HTTP status) for events that the server has discarded.
 const HISTORY_CLEARED: u16 = 401;
 
 /// What happened to a key.
@@ -53,8 +54,10 @@ pub struct Watcher {
     /// The watched keys, as of the last change that `next` returned.
     keys: BTreeMap<String, Entry>,
     pending: VecDeque<Change>,
-    /// The point after which the watch resumes, or `None` if the keys must be read again.
+    /// The index or opaque cursor after which the watch resumes, or `None` if the keys must be read
+    /// again.
     position: Option<Position>,
+    /// The response of the open watch request, if there is one.
     events: Option<Events>,
     /// Whether each response ends after one event, which makes a buffering proxy pass it on.
     is_polling: bool,
@@ -175,7 +178,8 @@ impl Watcher {
 
     /// Starts a watch request. Returns `None` if the node works but the request must be repeated.
     async fn open(&mut self, position: &str) -> Result<Option<Events>, ClientError> {
-        // Stream only from gryadka: an etcd stream that starts in the past stalls after one event.
+        // Stream only from gryadka, which `heeds_names` detects: an etcd stream that starts in the
+        // past stalls after one event.
         let stream = !self.is_polling && self.connection.heeds_names().await == Some(true);
         let (key, recursive) = (path(&self.name), self.is_recursive);
         let path = format!("{key}?wait=true&recursive={recursive}&stream={stream}&{position}");

@@ -1,4 +1,5 @@
-//! Unary calls and streams, with credentials and a timeout.
+//! `Client`: a gRPC client for etcd's v3 API. It makes unary calls and opens streams, with
+//! credentials and a timeout.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -141,7 +142,8 @@ impl Client {
         R::decode(response).map_err(|error| Status::internal(error.to_string()))
     }
 
-    /// The future is boxed so that calling crates do not compile it again.
+    /// The non-generic part of a unary call. The future is boxed so that calling crates do not
+    /// compile it again.
     #[inline(never)]
     fn call_raw(
         &self,
@@ -222,7 +224,7 @@ impl Client {
     }
 }
 
-/// The error of etcd that a status stands for.
+/// Converts a gRPC status into the etcd error with the same code and message.
 pub fn etcd_error(status: &Status) -> pb::Error {
     pb::Error::new(i32::from(status.code()).into(), status.message())
 }

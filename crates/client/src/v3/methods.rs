@@ -1,4 +1,5 @@
-//! Which method each request belongs to, and how requests select keys.
+//! Maps each request type of etcd's v3 API to its gRPC path and its response type, so that
+//! `Client::call` needs only the request. It also builds the range for a key prefix.
 
 use bytes::Bytes;
 use etcd_proto as pb;
@@ -58,6 +59,7 @@ methods! {
     "Auth/RoleGet": AuthRoleGetRequest => AuthRoleGetResponse,
 }
 
+// The next three methods are gryadka's extensions, which etcd lacks.
 impl Unary for pb::share::ShareRequest {
     const PATH: &'static str = pb::share::PATH;
     type Response = ();

@@ -2,7 +2,8 @@
 //!
 //! etcd counts every key in a range, whatever the limit, so pages that all end at the last key take
 //! quadratic time. Instead, each request covers only a *block*: the keys that share their first
-//! `bits` bits with its start key. Blocks shrink if they hold many pages, and grow if few keys.
+//! `bits` bits with its start key. The block shrinks if it holds many pages, and grows if it holds
+//! few keys.
 
 use bytes::Bytes;
 use etcd_proto::{KeyValue, RangeRequest, RangeResponse};
@@ -22,8 +23,8 @@ const MANY_PAGES: i64 = 16;
 /// After a sparse block, the next block's common prefix is this many bits shorter, which widens it.
 /// The step doubles for every 8 empty blocks in a row.
 const GROWTH_BITS: usize = 4;
-/// A crowded block shrinks to this many bits fewer than its last page shares, so that it holds
-/// several pages and does not grow again immediately.
+/// A crowded block shrinks to the common prefix of its latest page, less this many bits. It then
+/// still holds several pages, and does not grow again immediately.
 const SLACK_BITS: usize = 3;
 /// As the end of a range, this key means that there is no upper bound.
 const OPEN: &[u8] = b"\0";
@@ -63,6 +64,8 @@ impl Pager {
         let count = page.kvs.len();
         self.block_keys += count as i64;
         self.page_keys = self.page_keys.max(count as i64);
+        // If the block has more keys, stay in it. Aim for `PAGE_BYTES` in the next page, but at
+        // most double the key count.
         if let (true, [first, ..], [.., last]) = (page.more, &page.kvs[..], &page.kvs[..]) {
             let bytes: usize = page.kvs.iter().map(pair_bytes).sum();
             self.limit =
@@ -74,6 +77,7 @@ impl Pager {
             self.start = Some([&last.key[..], b"\0"].concat().into());
             return;
         }
+        // The block is finished, so move to the next.
         self.start = self.start.take().and_then(|start| self.next_block(&start));
         self.gaps = if self.block_keys == 0 { self.gaps + 1 } else { 0 };
         if std::mem::take(&mut self.block_keys) < FEW_PAGES * self.page_keys {
@@ -97,6 +101,7 @@ pub fn pair_bytes(pair: &KeyValue) -> usize {
 fn end_of_block(key: &[u8], bits: usize) -> Option<Bytes> {
     let mut end = key.to_vec();
     end.resize(bits.div_ceil(8), 0);
+    // Set the bits after the prefix and add one. Truncating the 0xff bytes carries the addition.
     *end.last_mut()? |= (1 << ((8 - bits % 8) % 8)) - 1;
     end.truncate(end.iter().rposition(|byte| *byte < u8::MAX)? + 1);
     *end.last_mut()? += 1;
