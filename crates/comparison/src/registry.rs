@@ -1,4 +1,8 @@
-//! The parts of a keyspace that have no history, and the rules for comparing them. No I/O.
+//! Compares the leases, users and roles (the *registry*) of two etcd v3 stores, A and B. No I/O.
+//!
+//! Keys can be read at a chosen revision, but a registry has no history, and can be read only in
+//! its latest state. So a difference is *certain* only if no change after that revision can explain
+//! it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,12 +17,13 @@ use crate::wording::{only_in, quoted};
 pub struct Registry {
     /// The granted TTLs in seconds, by lease ID.
     pub leases: BTreeMap<i64, i64>,
-    /// Its revision is 0 if the server does not report one, as with etcd 3.4.
+    /// The users and roles. `auth.revision` is 0 if the server does not report one, as in etcd 3.4.
     pub auth: AuthData,
     /// Whether `auth` has the hashes of the passwords, which no server sends.
     pub has_passwords: bool,
 }
 
+/// One difference, as a line of the report.
 pub struct Finding {
     pub line: String,
     /// Whether the sides certainly differed at the revision of their keys.
@@ -32,7 +37,7 @@ pub fn findings([a, b]: &[Registry; 2], may_be_later: [bool; 2]) -> Vec<Finding>
     let mut add = |line, is_certain| found.push(Finding { line, is_certain });
     for (id, ttls) in unequal([&a.leases, &b.leases]) {
         match ttls {
-            // A lease keeps its TTL.
+            // A lease's granted TTL never changes, so this difference is certain.
             [Some(a), Some(b)] => {
                 add(format!("lease {id:016x}: a TTL of {a} s in A and {b} s in B"), true)
             }
@@ -50,6 +55,7 @@ pub fn findings([a, b]: &[Registry; 2], may_be_later: [bool; 2]) -> Vec<Finding>
         || may_be_later[1] && is_ahead(&b.auth, &a.auth));
     if a.auth.enabled != b.auth.enabled {
         let line = format!("authentication: enabled {}", only_in(a.auth.enabled));
+        // The side that has authentication enabled may have enabled it later.
         add(line, is_certain && !may_be_later[usize::from(b.auth.enabled)]);
     }
     let [grants_a, grants_b] = [a, b].map(|it| grants(&it.auth));

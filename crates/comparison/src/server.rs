@@ -1,4 +1,4 @@
-//! Reads from one member of a running cluster, of etcd or of gryadka.
+//! Reads one side of a comparison from a member of a running etcd or gryadka cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -62,7 +62,7 @@ impl Server {
         Ok(response.map_err(|status| self.failure(status))?.header.unwrap_or_default())
     }
 
-    /// Reads the leases `only`, or else all leases, users and roles.
+    /// Reads the leases with the IDs in `only`, or else all leases, users and roles.
     pub(crate) async fn registry(
         &mut self,
         only: Option<&BTreeSet<i64>>,
@@ -96,6 +96,8 @@ async fn read_leases(client: &Client, ids: Vec<i64>) -> Result<BTreeMap<i64, i64
     responses.try_filter_map(async |lease| Ok(lease)).try_collect().await
 }
 
+/// Reads the users and roles. The revision in the result is 0 only if it is unknown, as in etcd
+/// 3.4, which lacks `AuthStatus`.
 async fn read_auth(client: &Client) -> Result<AuthData, Status> {
     let mut auth = match client.call(pb::AuthStatusRequest {}).await {
         Ok(pb::AuthStatusResponse { enabled, auth_revision, .. }) => {
@@ -111,7 +113,8 @@ async fn read_auth(client: &Client) -> Result<AuthData, Status> {
         matches!(etcd_error(status), pb::Error::UserNotFound | pb::Error::RoleNotFound)
     };
     let names = match client.call(pb::AuthUserListRequest {}).await {
-        // A cluster with a users file has none of etcd's users, like its snapshots.
+        // A gryadka cluster that takes its users from a file has no etcd users, and neither do its
+        // snapshots.
         Err(status) if status.code() == Code::Unimplemented => {
             return Ok(AuthData { revision: 1, ..AuthData::default() });
         }

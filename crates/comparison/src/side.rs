@@ -1,4 +1,7 @@
 //! One side of a comparison: saved data, or a running cluster.
+//!
+//! `compare` takes the keys of both sides in order, through `next_key`. It then compares their
+//! *registries*: the leases, users and roles, which can be read only in their latest state.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -59,7 +62,8 @@ impl<'a> Side<'a> {
         matches!(self.source, Source::Live { .. })
     }
 
-    /// Returns the next key. If `other` is saved data, its values predict the size of a page.
+    /// Returns the next key. If `other` is saved data, it probably has the same values, so their
+    /// sizes determine how many keys to request from the server.
     pub(crate) async fn next_key(
         &mut self,
         other: &mut Side<'_>,
@@ -72,6 +76,8 @@ impl<'a> Side<'a> {
             && let Some(mut request) = pager.request(self.revision)
         {
             request.limit = other.keys_that_fit(request.limit)?;
+            // Whether the limit comes from the real sizes of these values, so it needs no safety
+            // cap.
             let is_sized =
                 !other.is_live() && other.revision == self.revision && !other.page.is_empty();
             let read = async |client: &_| read_sized_page(client, request.clone(), is_sized).await;
@@ -88,7 +94,8 @@ impl<'a> Side<'a> {
         Ok(self.page.pop_front())
     }
 
-    /// Reads ahead in saved data, and returns how many of its next `limit` keys fill a page.
+    /// Reads ahead in saved data, and returns how many of its next `limit` keys fill a page. A live
+    /// side returns `limit`.
     pub(crate) fn keys_that_fit(&mut self, limit: i64) -> Result<i64, Error> {
         let Source::Saved(Saved { name, keys, .. }) = &mut self.source else { return Ok(limit) };
         let mut bytes = 0;
@@ -106,7 +113,7 @@ impl<'a> Side<'a> {
         Ok(limit)
     }
 
-    /// Reads the leases `only`, or else all leases, users and roles.
+    /// Reads the leases with the IDs in `only`, or else all leases, users and roles.
     pub(crate) async fn registry(
         &mut self,
         only: Option<&BTreeSet<i64>>,
@@ -119,6 +126,7 @@ impl<'a> Side<'a> {
         leases.retain(|id, _| only.is_none_or(|only| only.contains(id)));
         let auth = match only {
             Some(_) => AuthData::default(),
+            // Revision 0 would mean that the revision is unknown.
             None => AuthData { revision: auth.revision.max(1), ..auth.clone() },
         };
         Ok(Registry { leases, auth, has_passwords: true })
