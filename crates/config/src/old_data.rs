@@ -1,5 +1,10 @@
 //! Detects the data directories of the first release (commit 900dea8) and of etcd, which a node
 //! must neither misread nor ignore.
+//!
+//! A node checks this before it starts. The first release's data must be converted by
+//! `gryadka-migrate`, which builds the new store in `store.migrating`, and keeps the old data under
+//! names that end in `.900dea8`. `store` holds an acceptor's or a Raft replica's data, and
+//! `configuration.json` holds a CASPaxos proposer's configuration.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -78,7 +83,7 @@ impl Deployment {
         is_misplaced.then(|| OldData::Misplaced { old, new: directory.clone() })
     }
 
-    /// Returns the first release's default, `data/NODE`, if this node uses `data/CLUSTER/NODE` now.
+    /// Returns the first release's default, `data/NODE`, if this node uses `data/CLUSTER/NODE`.
     /// That applies to the nodes that a cluster file creates for a proposer that has a `port`.
     fn old_default_directory(&self) -> Option<PathBuf> {
         let root = Path::new("data");

@@ -1,4 +1,5 @@
-//! Converts the command line of `raftkvd` into a deployment.
+//! Converts the command line of `raftkvd`, a Raft server that is configured by flags, into a
+//! `Deployment`: the node configuration that `gryadka` reads from a JSON file.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};

@@ -93,8 +93,8 @@ impl<'de> Deserialize<'de> for Token {
 }
 
 /// The entry that records the names of removed users, whose certificates may still be valid. It has
-/// the form of a user without a token, so that every release can read the file. Its `keys` are this
-/// name and theirs, separated by slashes.
+/// the form of a user without a token, so that every release can read the file. Its `keys` field
+/// lists the names, as in `_removed/alice/bob`.
 const REMOVED: &str = "_removed";
 
 /// The users, by name.
@@ -131,7 +131,8 @@ impl Users {
         keys.unwrap_or_default().split('/').skip(1).map(str::to_owned).collect()
     }
 
-    /// Records that a user has been removed, so that no node takes its certificate for a node's.
+    /// Records that a user has been removed. One CA signs the certificates of users and of nodes,
+    /// so this user's certificate could otherwise be mistaken for a node's.
     pub fn record_removal(&mut self, name: String) {
         let mut names = self.removed();
         names.insert(name);

@@ -1,4 +1,7 @@
-//! Writing a cluster's files, for `gryadkactl deploy`.
+//! Writes the configuration files of a cluster's nodes, for `gryadkactl deploy`.
+//!
+//! A CASPaxos acceptor is either *embedded* in a node, and so part of that node's file, or keeps
+//! its state in a Redis server, which gets its own `redis.conf`.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

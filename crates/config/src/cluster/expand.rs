@@ -1,4 +1,9 @@
-//! Expands a cluster file into the deployments of its nodes.
+//! Expands a cluster file into one `Deployment` (a node's own configuration) per node.
+//!
+//! The file lists nodes separately from the *actors* that run on them: CASPaxos acceptors and
+//! proposers, Raft replicas, and *loads* (load generators). The `place_` functions put each actor
+//! on its node, and the `introduce_` functions give each node the addresses of the others. `Paths`
+//! records where each setting came from, for error messages.
 //!
 //! Rules that concern several nodes are checked here and in `validation.rs`. Each resulting node
 //! must also pass `deployment/validation/mod.rs`, whose error paths are translated back to the
@@ -91,7 +96,8 @@ impl ClusterFile {
     }
 }
 
-/// Adds the nodes that are only implied, by a proposer with a port or by a load.
+/// Adds the nodes that `nodes` does not list: one for each proposer that gives a port instead of a
+/// node, and one for each load that is not named after a node.
 fn imply_nodes(
     file: &ClusterFile,
     nodes: &mut Deployments,
@@ -134,7 +140,8 @@ fn check_addresses(
                 continue;
             }
             claim(&mut taken, &address, paths.listener(name, listener)).map_err(|problem| {
-                // Suggest `host`, which Gryadka JS files omit even for proposers on other machines.
+                // Suggest `host`. Files written for Gryadka JS, the upstream implementation, omit
+                // it even for proposers on other machines.
                 match paths.listen.contains_key(name) && address.ip() == DEFAULT_HOST {
                     true => problem.and("on other machines with \"host\": \"IP\" beside the port"),
                     false => problem,

@@ -1,4 +1,9 @@
-//! The fields of a cluster file. It extends the format of Gryadka JS, the original implementation.
+//! The fields of a cluster file: the JSON that describes all nodes of a cluster and what runs on
+//! them. `expand.rs` turns it into one configuration per node.
+//!
+//! The format extends the format of Gryadka JS, the upstream implementation, which lists only
+//! CASPaxos `acceptors` and `proposers`. `replicas` are Raft members, and `loads` are load
+//! generators.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -51,7 +56,7 @@ pub(super) struct ClusterFile {
     pub collection: CollectionSettings,
     #[serde(default)]
     pub loads: BTreeMap<String, LoadFields>,
-    /// Like the three settings after it, it applies to the nodes that do not have their own.
+    /// This and the next three fields are defaults for the nodes that do not set them.
     pub memory_budget_mib: Option<MemoryBudget>,
     pub threads: Option<Threads>,
     #[serde(default = "on")]
@@ -71,6 +76,7 @@ fn unnamed() -> String {
     crate::deployment::ORIGINAL_CLUSTER.to_owned()
 }
 
+/// One entry of `nodes`. `Deployment` documents the fields.
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields, default, expecting = "an object with listen, data_dir and chaos")]
 pub(super) struct NodeFields {
@@ -96,6 +102,7 @@ pub(super) struct AcceptorFields(pub AcceptorLocation);
 struct RawAcceptor {
     node: Option<String>,
     storage: Storage,
+    /// Whether the acceptor's Redis server may lose data.
     #[serde(rename = "isTransient")]
     is_transient: Option<bool>,
     /// Gryadka JS's hash of its accept script. Ignored, because acceptors load their own scripts.
@@ -138,6 +145,7 @@ pub(super) struct ProposerFields {
     pub home: ProposerLocation,
     pub acceptors: Vec<String>,
     pub quorum: QuorumSizes,
+    /// The number of event loops that share the keys.
     pub shards: NonZeroU32,
 }
 

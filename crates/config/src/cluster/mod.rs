@@ -1,4 +1,7 @@
 //! A validated cluster file, expanded into the deployments of its nodes.
+//!
+//! A *deployment* is the configuration of one node. `gryadkactl deploy` writes each to its own
+//! file. Acceptors and proposers are the roles of CASPaxos, and a *load* is a load generator.
 
 pub(crate) mod deploy;
 mod expand;
@@ -29,7 +32,7 @@ pub struct Cluster {
     order: Vec<String>,
     deployments: BTreeMap<String, Deployment>,
     redis: BTreeMap<String, RedisAddress>,
-    /// All its acceptors, those that no proposer lists included.
+    /// All acceptors, including any that no proposer lists.
     acceptors: BTreeMap<AcceptorId, AcceptorLocation>,
     /// The node of each proposer, by the proposer's name.
     proposers: BTreeMap<String, String>,
@@ -43,6 +46,7 @@ impl Cluster {
 
     pub(super) fn read(text: &[u8]) -> Result<Cluster, Problem> {
         let keys = json::top_level_keys(text)?;
+        // Only a single node's file has one of these keys at the top level.
         if keys.contains("actors") || keys.contains("quorum") {
             return Err(Problem::at("", "is the file of one node; give the cluster's file"));
         }
@@ -84,7 +88,7 @@ impl Cluster {
         &self.redis
     }
 
-    /// Where each acceptor is, those that no proposer lists included.
+    /// The location of each acceptor, including any that no proposer lists.
     pub fn acceptors(&self) -> &BTreeMap<AcceptorId, AcceptorLocation> {
         &self.acceptors
     }

@@ -1,8 +1,9 @@
-//! The settings of a Redis server that keeps an acceptor.
+//! Generates `redis.conf` for a Redis server that stores the state of a CASPaxos acceptor.
 //!
-//! An acceptor's state must be on disk before it responds (rule 3). So the append-only file is
-//! synced before each response, nothing is evicted, and RDB snapshots, which would be a second and
-//! older copy, are off. An `isTransient` acceptor may lose data, but gets the same settings.
+//! An acceptor's state must be on disk before it responds. So the append-only file is synced before
+//! each response, nothing is evicted, and RDB snapshots, which would be a second and older copy,
+//! are off. An acceptor that the cluster file marks `isTransient` may lose data, but gets the same
+//! settings.
 
 use std::net::IpAddr;
 

@@ -1,4 +1,7 @@
-//! The actors that a deployment file may list. The Raft replica's are in `raft.rs`.
+//! The `actors` section of a deployment file, which is one node's JSON configuration.
+//!
+//! An *actor* is a role that the node runs: a CASPaxos acceptor or proposer, a Raft replica (see
+//! `raft.rs`), or a load generator. An acceptor keeps one *register* of consensus state per key.
 
 use std::collections::BTreeMap;
 use std::num::{NonZeroU32, NonZeroU64};
@@ -233,15 +236,15 @@ pub(crate) fn one() -> NonZeroU32 {
     NonZeroU32::MIN
 }
 
-/// The line that a load generator prints each second. This also selects its workload: `Counters`
-/// has clients race for shared counters, and the others use increments.
+/// The format of the line that a load generator prints each second. It also selects the workload:
+/// with `Counters`, clients race for shared counters, and the other formats use increments.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum LoadFormat {
     /// Successes of the cluster, then of each node.
     #[default]
     Totals,
-    /// Successes and errors of each node, with a legend and the time.
+    /// Successes and errors of each node, with a legend and the time, as in the Perseus benchmark.
     Perseus,
     /// Read attempts, reads and writes of each client.
     Counters,

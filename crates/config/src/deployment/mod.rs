@@ -1,4 +1,8 @@
-//! Deployment files: what one node runs, and where.
+//! `Deployment`: the configuration of one node, as in its JSON deployment file.
+//!
+//! A node runs *actors*: a CASPaxos acceptor or proposer, a Raft replica, or a load generator. It
+//! has separate listeners for clients, for peers and for administration. *Chaos* is fault
+//! injection, for tests and demos.
 
 pub(crate) mod actors;
 pub(crate) mod auto_compaction;
@@ -35,7 +39,7 @@ use super::address;
 
 /// The cluster name for files that specify none.
 pub(super) const ORIGINAL_CLUSTER: &str = "gryadka";
-/// The cluster that all members of `raftkvd` belong to.
+/// The cluster name of every member of `raftkvd`, a Raft server that is configured by flags.
 pub(super) const RAFTKV_CLUSTER: &str = "raftkv";
 
 /// The configuration of one node: its name, listeners, peers and actors.
@@ -254,6 +258,8 @@ impl Deployment {
         Some(HttpUrl::new(self.tls.is_some(), host, listener.port()))
     }
 
+    /// Like `url_of`, but for a listener on every interface it falls back on the host at which
+    /// peers reach this node, and then on the loopback address.
     fn reached_at(&self, listener: SocketAddr) -> Option<HttpUrl> {
         if let Some(url) = self.url_of(listener) {
             return Some(url);

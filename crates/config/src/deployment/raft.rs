@@ -1,4 +1,4 @@
-//! A raft replica's part of a deployment file.
+//! The Raft section of a deployment file, which is one node's JSON configuration.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU64;
@@ -80,12 +80,14 @@ pub struct RaftSettings {
     pub keep_bytes: u64,
     /// The consistency of a v2 GET without `quorum=` (default: linearizable).
     pub v2_default: ReadDefault,
-    /// How much v3 history the replica keeps; `None` means the mode `fit`. A given setting is
-    /// always written to a deployment file, because release 0.10.0 has another default.
+    /// How much v3 history the replica keeps; `None` means the mode `fit`, which keeps as much as
+    /// there is room for. A given setting is always written to a deployment file, even `fit`,
+    /// because release 0.10.0 has another default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub auto_compaction: Option<AutoCompaction>,
     /// Whether v2 writes through this replica skip creating parent directories, which then vanish
-    /// with their last key. It takes effect once the cluster has reached feature level 3.
+    /// with their last key. It takes effect once the cluster has reached feature level 3 (the level
+    /// is a cluster-wide version that enables new commands).
     #[serde(skip_serializing_if = "is_default")]
     pub implicit_directories: bool,
     /// The replica's priority as a leader; `None` means 1. Of the voters that are well connected,
@@ -150,7 +152,7 @@ pub(crate) struct RaftSettingsFields {
 }
 
 impl RaftSettingsFields {
-    /// The settings that are given here, and otherwise those of `base`.
+    /// Returns `base`, overridden by the settings that are given here.
     pub fn over(self, base: RaftSettings) -> RaftSettings {
         RaftSettings {
             heartbeat_ms: self.heartbeat_ms.unwrap_or(base.heartbeat_ms),

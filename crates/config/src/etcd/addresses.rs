@@ -1,4 +1,5 @@
-//! The URLs that a member listens at and advertises.
+//! Parses etcd's URL settings into the listeners of `gryadka-etcd`, the server that takes etcd's
+//! flags. `given` holds the operator's settings by flag name.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
@@ -29,6 +30,7 @@ impl Url {
                 (scheme == "unixs", "localhost".into(), 0, Some(path.into()))
             }
             _ => {
+                // `HttpUrl` rejects port 0, so parse such a URL with port 1 in its place.
                 let any_port = text.strip_suffix(":0").map(|it| format!("{it}:1"));
                 let url = match any_port.as_ref().and_then(|it| it.parse().ok()) {
                     Some(url) => url,
@@ -72,6 +74,7 @@ pub fn urls(given: &RawSettings, name: &str) -> Result<Vec<Url>, String> {
     texts.iter().map(|text| Url::parse(name, text)).collect()
 }
 
+/// Builds the listeners from the `--listen-*-urls` settings.
 pub fn listeners(given: &RawSettings) -> Result<Listeners, String> {
     let clients = if given.has("listen-client-http-urls") { Serves::Grpc } else { Serves::Clients };
     let mut listeners = Listeners::default();
@@ -91,6 +94,7 @@ pub fn listeners(given: &RawSettings) -> Result<Listeners, String> {
             match listeners.endpoints.iter_mut().find(is_taken) {
                 None => listeners.endpoints.push(endpoint),
                 Some(other) if *other == endpoint => {}
+                // An http and an https client URL with the same address share one listener.
                 Some(other) if other.serves == serves && serves.is_for_clients() => {
                     other.is_also_plain |= other.is_tls != endpoint.is_tls;
                     other.is_tls = true;
@@ -109,7 +113,8 @@ pub fn listeners(given: &RawSettings) -> Result<Listeners, String> {
     Ok(listeners)
 }
 
-/// The member's name, and the hosts under which its settings say that the members are reached.
+/// The names by which clients may address the member: its own name, and the hosts in the advertised
+/// URLs and in `--initial-cluster`.
 fn own_hosts(given: &RawSettings) -> Vec<String> {
     let settings = ["advertise-client-urls", "initial-advertise-peer-urls", "initial-cluster"];
     let items = settings.into_iter().flat_map(|name| given.list(name));

@@ -1,4 +1,6 @@
-//! etcd's TLS settings, for the client side and for the peer side.
+//! Translates etcd's TLS flags for `gryadka-etcd`, the server that takes them. Clients and peers
+//! have separate flags, and each set is a `Side`. `plan` checks them without I/O, and
+//! `Certificates::load` then reads the files.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -38,6 +40,7 @@ pub struct Certificates {
     pub policy: Policy,
 }
 
+/// The CAs against which the other end's certificate is verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Authorities {
     File(PathBuf),
@@ -62,6 +65,7 @@ pub fn plan(
     let is_generated = given.is_on(&side.setting("auto-tls")) && own.is_none();
     let mut policy = policy(given, side, is_required)?;
     let serves_tls = urls.iter().any(|it| it.is_tls);
+    // A self-signed certificate names the hosts of the https URLs, or of all URLs if none is https.
     let hosts =
         Vec::from_iter(urls.iter().filter(|it| it.is_tls == serves_tls).map(|it| it.host.clone()));
     let is_restricted =
@@ -124,7 +128,7 @@ pub fn plan(
 }
 
 /// Rejects a side that must check certificates, but would listen at its default URL, which is plain
-/// HTTP. An `http://` URL that the operator has written is meant, as during a move to TLS.
+/// HTTP. An explicit `http://` URL is accepted as deliberate, as during a move to TLS.
 fn require_chosen_urls(given: &RawSettings, side: Side) -> Result<(), String> {
     let listen = format!("listen-{}-urls", side.name());
     let advertise = match side {

@@ -1,4 +1,9 @@
-//! The operator's settings, merged from flags, variables and the configuration file.
+//! The etcd-style settings of `gryadka-etcd`, merged from flags, environment variables and the
+//! configuration file. `sources.rs` fills them in, and `table.rs` has their types and defaults.
+//!
+//! A *source* is one flag, variable or file key. Some sources are ignored, as when a configuration
+//! file replaces the flags. An ignored *protection* (a security setting) is recorded, so that the
+//! member fails to start instead of running without it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -17,7 +22,8 @@ pub struct RawSettings {
     sources: BTreeMap<&'static str, String>,
     /// Each flag, variable and file key that has set a value, with the name of its setting.
     pub(super) all_sources: BTreeMap<String, &'static str>,
-    /// The file keys whose values only this server can read, each with what etcd expects.
+    /// The file keys whose YAML type this server accepts but etcd would not, each with the type
+    /// that etcd expects. The check for a rollback to etcd reports them.
     pub(super) mistyped: BTreeMap<String, &'static str>,
     /// The names of the flags on the command line, as they were spelled.
     pub flags: BTreeSet<String>,
@@ -82,7 +88,7 @@ impl RawSettings {
         self.values.remove(name).is_some()
     }
 
-    /// Records an ignored `source` whose setting is spelled `name`, if that means `data-dir`.
+    /// Records an ignored `source` if its `name` is some spelling of `data-dir`.
     pub fn note_ignored(&mut self, source: &str, name: &str) {
         if name.replace(['-', '_'], "").eq_ignore_ascii_case("datadir") {
             self.ignored_data_dir = Some(source.to_owned());
@@ -92,6 +98,7 @@ impl RawSettings {
     /// Records that `source` has no effect, if it turns a protection on.
     pub fn note_ignored_protection(&mut self, source: &str, setting: &Setting, text: &str) {
         let value = setting.kind.normalize(text).unwrap_or_else(|_| text.to_owned());
+        // `*` is the value of `--host-whitelist` that admits all hosts.
         if setting.is_protection() && !["false", "*"].contains(&value.as_str()) {
             self.ignored_protections.push((source.to_owned(), setting.name, value));
         }
@@ -171,7 +178,7 @@ impl RawSettings {
 
     /// Returns a duration setting, or `None` if it is zero.
     pub fn duration(&self, name: &str) -> Option<Duration> {
-        // A given value is in nanoseconds, and a default is written as the help shows it.
+        // A given value has been normalized to nanoseconds, but a default is text such as `2h`.
         let duration = crate::etcd::values::duration(self.text(name));
         duration.or(Some(Duration::from_nanos(self.number(name)))).filter(|it| !it.is_zero())
     }

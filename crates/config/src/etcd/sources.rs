@@ -1,9 +1,11 @@
-//! Reads flags, variables and the configuration file, with etcd's precedence: the file replaces
-//! the other two, and a setting may not be both a flag and an `ETCD_` variable.
+//! Reads the flags, environment variables and configuration file of `gryadka-etcd`, with etcd's
+//! precedence: the file replaces the other two, and a setting may not be both a flag and an `ETCD_`
+//! variable.
 //!
-//! A setting that etcd lacks comes from its flag, else from the file or its `ETCD_` variable, else
-//! from its `GRYADKA_` variable. Whatever is ignored causes a warning, which omits the value,
-//! because that may be a password. An ignored security setting prevents the start.
+//! A setting that etcd lacks (`is_added`) comes from its flag, else from the file or its `ETCD_`
+//! variable, else from its `GRYADKA_` variable. Whatever is ignored causes a warning, which omits
+//! the value, because that may be a password. An ignored security setting (a *protection*) prevents
+//! the start.
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -15,8 +17,8 @@ use crate::etcd::table::{Setting, WITHOUT_FLAG};
 use crate::etcd::values::Kind;
 use crate::etcd::yaml;
 
-/// The `GRYADKA_` variables that a member ignores without a warning: those of the command-line
-/// tools, and `STAY_DOWN`, which installed systemd units may set.
+/// The `GRYADKA_` variables that a member ignores without a warning: the variables of the
+/// command-line tools, and `STAY_DOWN`, which installed systemd units may set.
 const IGNORED: [&str; 11] = [
     "BIN",
     "CACERT",
@@ -76,7 +78,8 @@ pub fn read(
     Ok(Request::Serve(given.into()))
 }
 
-/// Adds the flags and variables that a configuration file does not replace.
+/// Adds the flags and variables that a configuration file does not replace. The boolean passed to
+/// `merge` and `apply` says whether the value overrides an earlier one, such as the file's.
 fn complete_file(
     mut file: RawSettings,
     flags: &RawSettings,
@@ -101,7 +104,8 @@ fn complete_file(
             ("ETCD_CONFIG_FILE", _) => {}
             // Apply this variable even with a file, which would otherwise drop root's password.
             ("ETCD_ROOT_PASSWORD_FILE", _) => variable.apply(&mut file, true)?,
-            // The log advises this variable after a power cut, whatever holds the other settings.
+            // After a power cut, the logs tell the operator to set this variable, so it must work
+            // with a file too.
             ("ETCD_SELF_REPAIR", _) => variable.apply(&mut file, !flags.has("self-repair"))?,
             (Threads::VARIABLE, _) => variable.apply(&mut file, !flags.has("threads"))?,
             (name, Some(setting)) => {
@@ -204,11 +208,12 @@ impl Variable {
         self.prefix == "ETCD_"
     }
 
-    /// Applies the variable to `given`. An unknown name is only a warning, because Kubernetes
-    /// derives variables from the names of services.
+    /// Applies the variable to `given`. With `overrides`, it replaces a value that is already set.
+    /// An unknown name is only a warning, because Kubernetes derives variables from service names.
     fn apply(&self, given: &mut RawSettings, overrides: bool) -> Result<(), String> {
         let (name, suffix) = (self.name(), self.suffix.as_str());
         let text = self.value.to_str().ok_or(format!("{name} is not UTF-8"));
+        // For a setting without a flag, `GRYADKA_` wins over `ETCD_`, because it is applied later.
         if let Some((_, kind)) = WITHOUT_FLAG.iter().find(|(known, _)| *known == suffix) {
             match kind.normalize(text?) {
                 Ok(value) => {

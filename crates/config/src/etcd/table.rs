@@ -1,4 +1,6 @@
-//! Every setting of etcd 3.4 to 3.7, and how this server treats it.
+//! Every setting of etcd 3.4 to 3.7, and how `gryadka-etcd` treats it. That server takes etcd's
+//! flags, so it must recognize even the settings that it does not need. Parsing and `--help` both
+//! use `SETTINGS`.
 
 use Kind::{Bool, Count, Signed, Text, Time};
 
@@ -13,6 +15,7 @@ pub struct Setting {
     pub is_added: bool,
 }
 
+/// What the server does with a setting. Only an `Honoured` setting takes effect.
 #[derive(Clone, Copy)]
 pub enum Treatment {
     Honoured {
@@ -108,7 +111,7 @@ const PROTECTIONS: [Str; 14] = [
     "trusted-ca-file",
 ];
 
-/// The gates of etcd 3.6 and later that change nothing here, each with the reason.
+/// The feature gates of etcd 3.6 and later that change nothing here, each with the reason.
 pub const NEEDLESS_GATES: [(Str, Str); 10] = [
     ("AllBeta", INTERNALS),
     ("FastLeaseKeepAlive", INTERNALS),

@@ -1,4 +1,8 @@
 //! Translates etcd's settings into a node's settings, without reading files or clocks.
+//!
+//! `gryadka-etcd`, the server that takes etcd's flags, calls this at its start. `given` holds the
+//! operator's values by flag name, and falls back on the defaults in `table.rs`. `notes` collects
+//! messages that are logged once the logger has started.
 
 use std::num::NonZeroU64;
 use std::time::Duration;
@@ -78,7 +82,7 @@ pub fn raft_settings(given: &RawSettings, notes: &mut Vec<Note>) -> Result<RaftS
     let usual = RaftSettings::default();
     Ok(RaftSettings {
         heartbeat_ms,
-        // A follower that has lost its leader campaigns shortly after `max`, as in etcd.
+        // A follower that has lost its leader starts an election shortly after `max`, as in etcd.
         election_ms: ElectionTimes { min: election / 2, max: election },
         snapshot_entries: NonZeroU64::new(given.number("snapshot-count"))
             .unwrap_or(usual.snapshot_entries),
@@ -89,6 +93,8 @@ pub fn raft_settings(given: &RawSettings, notes: &mut Vec<Note>) -> Result<RaftS
     })
 }
 
+/// Translates the compaction of v3 history. The mode `fit`, which etcd lacks, keeps as much history
+/// as there is room for.
 fn auto_compaction(given: &RawSettings, notes: &mut Vec<Note>) -> Result<AutoCompaction, String> {
     let modes = [("periodic", "periodic"), ("revision", "revision"), ("fit", "fit")];
     let has_mode = !given.text("auto-compaction-mode").is_empty();

@@ -1,4 +1,4 @@
-//! Booleans, numbers and durations in Go's notation.
+//! Parses booleans, numbers and durations in Go's notation, which etcd's settings use.
 
 use std::time::Duration;
 
@@ -15,7 +15,8 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// Checks a value, and returns its plain form: `true`, decimal digits, or nanoseconds.
+    /// Checks a value, and returns its canonical text: `true` or `false`, or a decimal number,
+    /// which for a duration counts nanoseconds.
     pub fn normalize(self, text: &str) -> Result<String, String> {
         let (plain, expected) = match self {
             Kind::Bool => (parse_flag(text).map(|it| it.to_string()), "true or false"),

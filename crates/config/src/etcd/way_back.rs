@@ -1,4 +1,8 @@
-//! What etcd makes of a member's settings when it takes the member's place again.
+//! Checks whether etcd could run with a member's settings, for a rollback (the *way back*) from
+//! `gryadka-etcd` to etcd. `gryadka-etcd --check-return` reports the findings.
+//!
+//! This server accepts settings that etcd rejects or ignores. A *source* is the flag, environment
+//! variable or file key that gave a setting, and each release of etcd reads different sources.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -9,7 +13,7 @@ use crate::etcd::table::{Setting, Treatment};
 use crate::etcd::values::duration;
 use crate::parse_flag;
 
-/// The size at which etcd rejects writes. Unlike this server, it has a default.
+/// The database size at which etcd rejects writes. Unlike this server, etcd has a default: 2 GiB.
 #[derive(Clone, Copy)]
 pub struct Quota {
     pub bytes: u64,
@@ -46,13 +50,15 @@ impl Quota {
     }
 }
 
-/// A note, or a problem.
+/// `Ok` is a note, and `Err` is a problem that blocks the rollback.
 pub type Finding = Result<String, String>;
 
 /// The settings as one release of etcd reads them.
 pub struct Etcd<'a> {
     given: &'a RawSettings,
+    /// The minor version, such as 6 for etcd 3.6.
     release: u8,
+    /// The given settings that this release reads, by flag name.
     values: BTreeMap<&'static str, &'a str>,
 }
 
@@ -116,6 +122,8 @@ impl<'a> Etcd<'a> {
         let is_not = |name, all: &[&str]| self.values.get(name).is_some_and(|it| !all.contains(it));
         let rule = |name, is_bad: &dyn Fn(&str) -> bool, why| (name, any(name, is_bad), why);
         let stages = ["write-only", "write-only-drop-data", "gone", if is_new { "write-only-skip-check" } else { "not-yet" }];
+        // True if no setting comes from a configuration file, as only file keys start in lower
+        // case.
         let has_flags = self.given.all_sources.keys().all(|it| !it.starts_with(char::is_lowercase));
         [
             rule("force-new-cluster", &|it| it == "true", "etcd obeys it at every start, and removes all other members; remove it"),
@@ -161,7 +169,8 @@ impl<'a> Etcd<'a> {
     }
 }
 
-/// Whether etcd takes a URL that this server takes. It needs a port, and rejects even the path `/`.
+/// Whether etcd accepts a URL that this server accepts. etcd needs a port, and rejects any path,
+/// even `/`.
 fn is_url(url: &str) -> bool {
     let port = url.trim().rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok());
     port.is_some() || url.trim().starts_with("unix")

@@ -1,4 +1,7 @@
-//! How a node serves etcd's API.
+//! The settings for how a node serves etcd's API.
+//!
+//! `gryadka-etcd`, the drop-in replacement for etcd, derives them from etcd's flags, and turns on
+//! the options that imitate etcd. The other two servers, `gryadka` and `raftkvd`, use the defaults.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -16,7 +19,7 @@ pub struct FeatureGate {
     pub is_on: bool,
 }
 
-/// How a node serves etcd's API. The defaults are those of `gryadka` and `raftkvd`.
+/// How a node serves etcd's API.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ApiConfig {
     /// Whether the dashboard presents the node as a member of etcd.
@@ -25,7 +28,7 @@ pub struct ApiConfig {
     pub etcd_metrics: bool,
     /// Whether the health probes respond as etcd's do, even without etcd's query parameters.
     pub etcd_probes: bool,
-    /// Whether `Maintenance.Snapshot` streams a database file of etcd, and not a backup.
+    /// Whether `Maintenance.Snapshot` streams an etcd database file instead of a gryadka backup.
     pub etcd_snapshots: bool,
     /// Whether new members get random 64-bit IDs, shown in hexadecimal, and not the lowest free ID.
     pub long_member_ids: bool,
@@ -33,7 +36,7 @@ pub struct ApiConfig {
     pub unix_peer_urls: bool,
     /// Whether gRPC calls are rejected until the member has caught up with a leader once.
     pub awaits_joining: bool,
-    /// The index of a cluster that has never been written to.
+    /// The highest v2 index at which a cluster counts as never written to.
     pub first_index: u64,
     /// The size of the data above which writes are rejected.
     pub quota_bytes: Option<u64>,
@@ -56,7 +59,7 @@ pub struct ApiConfig {
     pub scrub_interval: Option<Duration>,
     /// How often the members compare their states, provided that the history has been compacted.
     pub compaction_check_interval: Option<Duration>,
-    /// etcd's feature gates, for its metric of them.
+    /// etcd's feature gates, which a metric reports.
     pub feature_gates: Vec<FeatureGate>,
     /// Whether to record the duration of each gRPC method.
     pub extensive_metrics: bool,

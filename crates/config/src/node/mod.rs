@@ -1,8 +1,8 @@
 //! All settings of one node, as one immutable value.
 //!
-//! `gryadka` and `raftkvd` translate a file or flags into a [`Deployment`], and add their variables
-//! with [`NodeConfig::with_variables`]. `gryadka-etcd` also fills in what only etcd's flags can
-//! say.
+//! There are three server binaries. `gryadka` and `raftkvd` translate a file or flags into a
+//! [`Deployment`], and add their environment variables with [`NodeConfig::with_variables`].
+//! `gryadka-etcd`, the drop-in replacement for etcd, also fills in what only etcd's flags can say.
 
 pub(crate) mod api;
 pub(crate) mod listeners;
@@ -41,7 +41,8 @@ pub struct NodeConfig {
     pub peer_tls: Option<Tls>,
     /// Replaces the default [`DEFAULT_REQUEST_TIMEOUT`].
     pub request_timeout: Option<Duration>,
-    /// A limit that the process cannot see itself, such as that of all pods of a Kubernetes node.
+    /// A memory limit that the process cannot detect, such as the limit on all pods of a Kubernetes
+    /// node.
     pub memory_limit_bytes: Option<u64>,
     /// Whether the dashboard's listener accepts v3 writes.
     pub dashboard_writes: bool,
@@ -59,12 +60,12 @@ pub struct PeerConfig {
 /// Whether a peer whose URL says `http` is called with TLS. An `https` URL always is.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum PeerSchemes {
-    /// It is if this node has certificates, because then all nodes of the cluster have them.
+    /// TLS is used if this node has certificates, because then all nodes of the cluster have them.
     #[default]
     Uniform,
-    /// It is not, until the peer turns out to speak TLS.
+    /// Plain HTTP is used until the peer turns out to speak TLS.
     PlainFirst,
-    /// It is, until the peer turns out to speak plain HTTP.
+    /// TLS is used until the peer turns out to speak plain HTTP.
     TlsFirst,
 }
 
@@ -73,7 +74,8 @@ pub enum PeerSchemes {
 pub struct MemberConfig {
     /// Whether the replica starts even if the membership lists another peer URL for it.
     pub ignores_address: bool,
-    /// Whether, without self-repair, the replica starts if all members were restored from copies.
+    /// Whether the replica starts, even without self-repair, if the data directories of all members
+    /// were restored from copies.
     pub accepts_copies: bool,
     /// The JSON record of the cluster's bootstrap, for initial members that start later, or null.
     pub bootstrap_record: serde_json::Value,

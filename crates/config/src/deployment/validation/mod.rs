@@ -1,4 +1,8 @@
-//! Checks that the fields of a deployment are consistent with each other.
+//! Checks that the fields of a deployment (one node's configuration) are consistent with each
+//! other.
+//!
+//! A node runs *actors*: a CASPaxos acceptor or proposer, a Raft replica, or a *load* (a load
+//! generator). A proposer's acceptors are embedded in nodes, or keep their state in Redis servers.
 
 pub(crate) mod raft;
 
@@ -15,8 +19,8 @@ use super::{Deployment, Serving, names};
 use crate::error::{Problem, listed};
 
 impl Deployment {
-    /// Checks that the fields are consistent, which is the third validation pass (see the crate's
-    /// introduction). Errors use the JSON paths of a deployment file.
+    /// Checks that the fields are consistent. It runs after parsing, which has checked each field
+    /// on its own. Errors use the JSON paths of a deployment file.
     pub(crate) fn check(&self) -> Result<(), Problem> {
         self.check_actors()?;
         self.check_serves()?;
@@ -273,7 +277,8 @@ pub(crate) fn check_acceptors(path: &str, acceptors: &[AcceptorRef]) -> Result<(
     Ok(())
 }
 
-/// Checks that the quorum sizes at `path` are possible, and that the quorums intersect (rule 11).
+/// Checks that the quorum sizes at `path` are possible, and that every prepare quorum (`read`)
+/// intersects every accept quorum (`write`).
 pub(crate) fn check_quorum(
     path: &str,
     configuration: &Configuration,

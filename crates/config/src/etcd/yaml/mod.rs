@@ -1,5 +1,9 @@
-//! Reads etcd's configuration file, which `tree` parses. Its keys are the flags' names, except in a
-//! few sections.
+//! Reads etcd's YAML configuration file into `RawSettings`, for `gryadka-etcd`. `tree` parses the
+//! text. The keys are the flags' names, except in a few sections.
+//!
+//! This reader is more lenient than etcd's. A value whose type etcd would not accept is recorded in
+//! `mistyped`, for the check before a rollback to etcd. A misplaced security key is recorded in
+//! `hazards`, which are logged and make `--check` fail.
 
 mod tree;
 
@@ -11,6 +15,7 @@ use crate::etcd::raw_settings::RawSettings;
 use crate::etcd::table::Setting;
 use crate::etcd::values::Kind;
 
+/// The TLS sections, for clients and for peers.
 pub(super) const SECTIONS: [&str; 2] = ["client-transport-security", "peer-transport-security"];
 
 /// The settings that decide who may connect. etcd reads them only in the file's two TLS sections.
@@ -116,7 +121,8 @@ fn read_discovery(
     })
 }
 
-/// Reads a key of a TLS section. An unknown key is an error, as it may be a misspelled restriction.
+/// Reads a key of a TLS section. An unknown key is an error unless its value is empty or false, as
+/// it may be a misspelled restriction.
 fn read_security(
     given: &mut RawSettings,
     section: &str,
@@ -149,6 +155,7 @@ fn read_security(
     set(given, &name, &source, node)
 }
 
+/// Sets the setting `name` from `node`. `source` is the key as the file has it, for messages.
 fn set(given: &mut RawSettings, name: &str, source: &str, node: &Node) -> Result<(), String> {
     let setting = Setting::find(name).filter(|setting| setting.name != "config-file");
     let scalar = |node: &Node| match node {

@@ -1,4 +1,5 @@
-//! Parses YAML into a tree whose size is bounded even when its aliases are expanded.
+//! Parses etcd's YAML configuration file into a tree. Nested aliases can expand exponentially, so
+//! the tree's expanded size is bounded.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -29,7 +30,7 @@ pub enum Type {
     Bool,
     Number,
     Text,
-    /// Text that ends in white space, which only etcd keeps.
+    /// Text that ends in white space, which etcd keeps and this parser trims.
     Padded,
 }
 
@@ -51,18 +52,21 @@ impl Type {
 #[derive(Default)]
 struct Open {
     anchor: Option<String>,
+    /// A list's items, or a map's keys and values in turn.
     items: Vec<Node>,
+    /// The total size when it began, from which its own size follows at its end.
     bytes_before: usize,
 }
 
-/// Parses the first document of a file that is not empty. Also returns whether anything follows it,
-/// which etcd ignores, even if it is invalid.
+/// Parses a file's first non-empty document. Also returns whether anything follows it, which etcd
+/// ignores, even if it is invalid.
 pub fn parse(text: &str) -> Result<(Node, bool), String> {
     // The parser needs a final newline.
     let (text, mut parser) = (format!("{text}\n"), Parser::new());
     parser.set_input(text.as_bytes());
     // The bottom of this stack collects the documents.
     let mut open = vec![Open::default()];
+    // `anchors` has each anchor's node and expanded size. `bytes` is the expanded size so far.
     let (mut anchors, mut bytes) = (BTreeMap::<String, (Node, usize)>::new(), 0);
     while let Some(event) = parser.next() {
         let event = event.map_err(|error| format!("invalid YAML: {error}"))?;
