@@ -1,13 +1,15 @@
 //! Encodes the messages that carry many keys: the response to Range, and watch events.
 //!
-//! The bytes are those of prost, which clones every key and value before it copies them. That
-//! costs an allocation each.
+//! The output is identical to prost's, but prost clones every key and value before it copies them,
+//! which costs an allocation each. The numbers below are the field numbers in etcd's `.proto`
+//! files. As in proto3, a field with its default value is omitted.
 
 use prost::encoding::int32;
 use prost::{Message, length_delimiter_len};
 
 use crate::{Event, KeyValue, RangeResponse};
 
+// Protobuf's wire types.
 const VARINT: u8 = 0;
 const DELIMITED: u8 = 2;
 

@@ -199,11 +199,13 @@ errors! {
     DeadlineExceeded = DeadlineExceeded, "context deadline exceeded";
 }
 
-// The inherent `serialize` and `deserialize` are the derived ones.
+// `#[serde(remote = "Self")]` makes the derived `serialize` and `deserialize` inherent functions,
+// which these implementations wrap.
 impl Serialize for Error {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self {
-            // Release 0.9.0 lacks these variants, and would reject the whole batch.
+            // A peer on release 0.9.0 lacks these variants, and would reject the whole batch of
+            // messages. So they travel as `Other`, which `deserialize` converts back.
             Self::ResponseTooLarge | Self::DeadlineExceeded => {
                 Self::serialize(&Self::Other(self.code(), self.to_string()), serializer)
             }
