@@ -1,4 +1,5 @@
-//! The kinds of faults and warnings.
+//! The causes in a member's health report: faults, which stop writes, and warnings. CORRUPT and
+//! NOSPACE are etcd's alarms.
 
 use serde::{Deserialize, Serialize};
 
@@ -18,7 +19,8 @@ pub enum Cause {
     CorruptAlarm,
     /// The replicated alarm NOSPACE is active.
     NospaceAlarm,
-    /// Live data fills the quota, in the compaction mode `fit`.
+    /// Live data fills the quota, in the compaction mode `fit`, which discards history to make
+    /// room.
     Quota,
     /// The member's own disk is full, which stops writes through it.
     Disk,

@@ -1,4 +1,7 @@
 //! What a member knows about itself, and the health that follows from it.
+//!
+//! The server gathers the `Facts`, and `Facts::assess` turns them into faults and warnings.
+//! *History* is the old versions of keys, from which an operator can *undo* a mistaken delete.
 
 use crate::{Cause, Finding, Health};
 
@@ -93,7 +96,7 @@ pub struct Facts {
     pub quota_endangers_undo: bool,
     /// Whether the disk is too small to keep the history of a delete of all keys.
     pub disk_endangers_undo: bool,
-    /// Whether the data directory holds a safety copy.
+    /// Whether the data directory holds a safety copy: data saved before a repair overwrote it.
     pub keeps_safety_copy: bool,
     /// Whether the member could not restart with its certificate files.
     pub has_unusable_certificates: bool,
@@ -102,6 +105,8 @@ pub struct Facts {
 impl Facts {
     /// Decides whether clients can read and write through the member.
     pub fn assess(self) -> Health {
+        // The lack of space that stops writes through this member, if any. Its own full disk or
+        // memory counts only if it falls behind, or if the cluster as a whole has no room.
         let shortage = match self {
             Facts { is_displaced: true, .. } => None,
             Facts { falls_behind: false, is_cluster_full: false, .. } => {
@@ -111,6 +116,8 @@ impl Facts {
             Facts { is_memory_full: true, .. } => Some(Cause::Memory),
             _ => Some(Cause::OthersFull),
         };
+        // A replica that falls behind while the others commit cannot serve linearizable reads. If a
+        // read was just tried, its result decides instead.
         let misses_writes = self.falls_behind && !self.is_cluster_full && !self.is_probed;
         let is_disk_low = self.is_disk_full
             || self.disk_endangers_undo

@@ -49,7 +49,7 @@ impl SyncTimes {
     }
 }
 
-/// What one member has measured lately. Whatever it has no recent figure for is left out.
+/// One member's recent measurements. A disk or link without a recent measurement is left out.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Timings {

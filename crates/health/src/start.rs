@@ -1,11 +1,12 @@
-//! Whether a member's start has succeeded, so that an operator may go on to the next host.
+//! Decides whether a member's start has succeeded. The verdict goes to systemd, so that an operator
+//! who restarts a cluster knows when to go on to the next host.
 //!
 //! A member is ready when it serves. The one exception is a cold start, in which the operator has
 //! yet to start the peers that the member needs.
 //!
 //! Only a refused connection shows a cold start; a timeout or an unknown name does not. A node that
-//! runs only an acceptor is ready as soon as it listens. While another node is down, a CASPaxos
-//! node may be ready although its peer port is closed.
+//! runs only a CASPaxos acceptor is ready as soon as it listens. While another node is down, a
+//! CASPaxos node may be ready although its peer port is closed.
 
 /// The state of another voter, as found by connecting to its address.
 #[derive(Clone, Debug, PartialEq, Eq)]

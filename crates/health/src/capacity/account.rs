@@ -1,5 +1,11 @@
 //! The `ResourceAccount`: a member's usage and limits for memory, disk and quota, and its memory
 //! stage.
+//!
+//! *Live data* is what only deletes can free. *History* is old versions and deleted keys, which a
+//! compaction or a garbage collection frees. The *stage* is the level of memory pressure: `Ample`,
+//! `Low`, `Tight`, `Full` or `Exhausted`. A stage begins when the counted data reaches a percentage
+//! of the limit, or when the measured size of the process reaches a higher threshold, the
+//! *backstop*. `admission.rs` uses the account to admit or reject commands.
 
 use crate::capacity::backpressure::Backpressure;
 use crate::capacity::limit::{Limit, Resource, limit_of, of_majority};
@@ -34,8 +40,8 @@ pub struct ResourceAccount {
     pub tombstone_quota_bytes: u64,
     /// Whether the member runs the compaction mode `fit`, which discards history to make room.
     pub fits_history: bool,
-    /// Whether the member may fall behind when it is full, as a Raft follower does. An acceptor
-    /// may not, because garbage collection needs every acceptor.
+    /// Whether the member may fall behind when it is full, as a Raft follower does. A CASPaxos
+    /// acceptor may not, because garbage collection needs every acceptor.
     pub may_lag: bool,
     /// The strongest backpressure on deletes that any member [asks
     /// for](ResourceAccount::asked_pressure).
@@ -76,6 +82,7 @@ impl ResourceAccount {
     /// need, `claimed_bytes`. The later stages stop all writers, so they use the memory held now.
     pub fn update_stage(&mut self) {
         let is_reached = |stage: &Stage| {
+            // A stage that has been reached ends only below its start, so that it does not flap.
             let margin = if *stage <= self.stage { HYSTERESIS_PERCENT } else { 0 };
             let data_bytes =
                 if *stage < Stage::Full { self.claimed_bytes() } else { self.memory.held_bytes() };

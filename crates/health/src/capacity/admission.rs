@@ -4,7 +4,9 @@
 //! Start at `ResourceAccount::admit`, which has one rule for each `Role`. Memory pressure rises
 //! through the stages `Ample`, `Low`, `Tight`, `Full` and `Exhausted`. *History* is old versions
 //! and deleted keys that are not freed yet, and *backpressure* rejects the deletes that would add
-//! to it.
+//! to it. A command's `Effect` is ordered by the room that it needs: `Frees`, `FreesMany`,
+//! `Rewrites` (a TTL renewal), `Unblocks` (a small write that lets a compaction free deleted keys),
+//! `Adds`.
 
 use crate::capacity::account::ResourceAccount;
 use crate::capacity::backpressure::Backpressure;
@@ -185,7 +187,8 @@ impl ResourceAccount {
         self.own_backpressure().max(self.peer_backpressure)
     }
 
-    /// The backpressure on deletes that this member asks the other members to apply.
+    /// The backpressure on deletes that this member asks the other members to apply. A Raft replica
+    /// (`may_lag`) asks for none, because it can fall behind instead.
     pub fn asked_pressure(&self) -> Backpressure {
         if self.may_lag { Backpressure::None } else { self.own_backpressure() }
     }
@@ -206,11 +209,13 @@ impl ResourceAccount {
         }
     }
 
+    /// Whether the whole process, and not only its data, has reached its threshold for `Exhausted`.
     fn is_overflowing(&self) -> bool {
         self.memory.room_below_backstop(Stage::Exhausted.percent()) == 0
     }
 
-    /// The bytes of a command's memory cost that are charged to its client.
+    /// The bytes of a command's memory cost that are charged to its client. A write's history is
+    /// not charged while automatic compaction keeps up with it (`history_yields`).
     pub fn lasting_bytes(&self, cost: Cost) -> u64 {
         match cost.effect {
             Effect::Adds if cost.history_bytes > 0 && !self.history_yields() => {

@@ -2,6 +2,9 @@
 //!
 //! The sizes are estimates of what the indexes will allocate. They serve to rank clients and to
 //! predict a shortage. Once a command is applied, the `ResourceAccount` counts what it really took.
+//!
+//! *History* is old versions and deleted keys (*tombstones*), which take memory until a compaction
+//! or a garbage collection. The *quota* is the operator's limit on the data of etcd's v3 API.
 
 use std::ops::Add;
 

@@ -1,5 +1,7 @@
-//! Computes how much history fits under one resource's limit. Live data plus history should stay
-//! below a *target*, which is at or below the *hard limit*, at which writes are rejected.
+//! Computes how much *history* (old versions and deleted keys, which a compaction frees) fits under
+//! one resource's limit. Live data plus history should stay below a *target*, which is at or below
+//! the *hard limit*, at which writes are rejected. For memory, the limits depend on the `Stage`s of
+//! memory pressure: `Tight`, `Full` and `Exhausted`, in rising order.
 //!
 //! The budget for history is what the live data leaves of the target, or half of what it leaves of
 //! the hard limit if that is more. It depends on nothing that a member remembers, so a restart does
@@ -9,7 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::capacity::stage::Stage;
 
-/// The target for the quota. Beyond it, the users who add the most must also give way to others.
+/// The target for the quota. Beyond it, the users who add the most are also limited, so that others
+/// can still write.
 const QUOTA_TARGET_PERCENT: u64 = 85;
 /// The target for memory. Compactions leave gaps in the allocator's pages, of up to a third of the
 /// history. Even with those, the process must stay below `Tight`, where clients are rejected.
@@ -123,6 +126,7 @@ fn percent_of(bytes: u64, percent: u64) -> u64 {
 /// hold the data plus 30% garbage, the packed snapshot, and unpacking space of the same size (at
 /// most `UNPACKING_BYTES`).
 fn largest_snapshot_bytes(disk_bytes: u64) -> u64 {
+    // The disk needs 3.3 times the data, or 2.3 times plus `UNPACKING_BYTES` if that is less.
     (disk_bytes / 33 * 10).max(disk_bytes.saturating_sub(UNPACKING_BYTES) / 23 * 10)
 }
 

@@ -1,7 +1,11 @@
 //! Divides a member's memory among stored data, traffic and the *pool*, from which responses
-//! reserve. Decisions use the counted sizes. The measured size of the process is a *backstop*: a
-//! higher threshold that catches what the counts miss. A *stage* is a level of memory pressure,
-//! such as `Full`, which begins at a percentage of the limit.
+//! reserve their memory.
+//!
+//! A *stage* is a level of memory pressure, which begins at a percentage of the limit. At `Tight`
+//! the clients that add the most data are rejected, at `Full` all new data is, and at `Exhausted` a
+//! Raft follower stops taking entries that add data. Decisions use the sizes that the indexes and
+//! connections count. The measured size of the process is a *backstop*: a higher threshold that
+//! catches what the counts miss.
 
 use crate::capacity::stage::{HYSTERESIS_PERCENT, Stage};
 
@@ -241,7 +245,8 @@ impl Memory {
         MIN_POOL_BYTES.min(self.measurement.limit_bytes / 16)
     }
 
-    /// Returns the largest consumer of memory, ignoring history that `fit` will discard.
+    /// Returns the largest consumer of memory. `lasting_history_bytes` is the part of the history
+    /// that automatic compaction will not discard.
     pub(crate) fn cause(&self, lasting_history_bytes: u64) -> Cause {
         let DataMemory { key_bytes, lease_bytes, ttl_bytes, .. } = self.data_memory;
         // Double `ttl_bytes`: a key with a TTL also has ordinary rows of about the same size.

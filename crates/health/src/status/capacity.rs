@@ -21,12 +21,14 @@ pub struct MemoryBudgets {
     pub shares: BTreeMap<String, MemoryShare>,
 }
 
+/// The part of the memory budget for one kind of message, such as `requests` or `listings`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct MemoryShare {
     pub limit_bytes: usize,
     pub used_bytes: usize,
     pub peak_bytes: usize,
+    /// How many reservations are waiting for memory.
     pub waiting: usize,
     pub rejected: u64,
 }
@@ -47,7 +49,8 @@ pub struct MemoryUse {
     /// While memory is low, the address of the client adding the most data. `top_user` is its user.
     pub top_client: Option<String>,
     pub top_user: Option<String>,
-    /// Why deleted CASPaxos keys are not collected, while they threaten an acceptor's space.
+    /// Why deleted CASPaxos keys are not garbage-collected, while they threaten to fill an
+    /// acceptor.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub uncollected: Option<String>,
 }

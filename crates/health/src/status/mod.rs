@@ -45,15 +45,20 @@ pub struct NodeStatus {
     pub release: String,
     pub uptime_seconds: Option<u64>,
     pub processor_seconds: f64,
+    /// Whether fault injection is simulating a crash of this node.
     pub killed: bool,
+    /// Whether any fault injection is active.
     pub chaos_in_force: bool,
+    /// Whether clients are rejected because a restore is unfinished.
     pub restoring: bool,
     #[serde(rename = "underWay")]
     pub in_flight: InFlight,
+    /// Names that do not resolve, and addresses at which the wrong server responds.
     pub address_problems: Vec<String>,
+    /// How far each peer's clock is ahead of this node's; negative if it is behind.
     pub clock_lead_ms: BTreeMap<String, i64>,
     pub memory: MemoryBudgets,
-    /// As `GET /configuration` shows it.
+    /// The cluster's configuration, as `GET /configuration` shows it.
     pub configuration: Value,
     pub repair: Repair,
     pub redundancy: Option<Redundancy>,
@@ -86,6 +91,7 @@ pub struct NodeStatus {
     pub match_index: Option<MemberIndices>,
     #[serde(skip_serializing_if = "is_default")]
     pub next_index: Option<MemberIndices>,
+    /// The garbage collector of deleted CASPaxos keys.
     #[serde(skip_serializing_if = "is_default")]
     pub collector: Option<CollectorStatus>,
     /// The drop probabilities and delays of fault injection, as `GET /chaos` shows them.
@@ -111,6 +117,7 @@ impl NodeStatus {
     }
 }
 
+/// The current load: commands and directory listings with their limits, watches, and TTLs.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct InFlight {
@@ -120,7 +127,9 @@ pub struct InFlight {
     pub listings: usize,
     #[serde(rename = "mostListings")]
     pub max_listings: usize,
+    /// The commands and listings that wait to be admitted.
     pub waiting: usize,
+    /// The total number that could not be admitted in time.
     pub rejected: u64,
     pub value_bytes: usize,
     #[serde(rename = "mostValueBytes")]
@@ -152,13 +161,16 @@ pub struct Repair {
     /// The acceptor under repair: absent outside a CASPaxos repair, and null until one is chosen.
     #[serde(deserialize_with = "present", skip_serializing_if = "is_default")]
     pub acceptor: Option<Option<String>>,
+    /// Why the repair cannot go on, if it is blocked.
     pub waits_for: Option<String>,
     pub fetched_keys: u64,
     pub total_keys: u64,
     pub fetched_bytes: u64,
     pub total_bytes: u64,
     pub scrub: Scrub,
+    /// The index at which the replica's state was last compared with the other members' states.
     pub compared_index: Option<u64>,
+    /// Whether a majority had the same state in that comparison.
     pub agrees: Option<bool>,
 }
 
@@ -168,6 +180,7 @@ pub struct Repair {
 pub struct Scrub {
     pub is_running: bool,
     pub bytes: u64,
+    /// The number of scrubs that have finished.
     pub finished: u64,
     pub has_found_damage: bool,
     pub damage: Option<String>,
@@ -206,6 +219,7 @@ pub struct Member {
     pub is_silent: bool,
 }
 
+/// The keyspace of etcd's v3 API.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct V3Status {

@@ -1,8 +1,10 @@
 //! The part of a node's status that a client listener serves.
 //!
-//! Whoever may read `/metrics` may read it, so it has only what those show. In particular, it has
-//! no configuration, no users, and no messages that may name a path, a key or an address. The one
-//! addition is why deleted keys are not collected, which a rejected write says too.
+//! The full status (`GET /debug`) has internal details. Any client that may read `/metrics` may
+//! read this part, so it has only what the metrics show. In particular, it has no configuration and
+//! no users, and error messages that may name a path or a key are replaced by fixed texts. The one
+//! addition is why deleted CASPaxos keys are not garbage-collected, which the error for a rejected
+//! write says too.
 
 use super::{
     LogStatus, Member, MemoryUse, NodeStatus, Redundancy, Repair, ReplicaStatus, Scrub, V3Status,
@@ -32,6 +34,7 @@ impl NodeStatus {
             replica: self.replica.public(),
             ..NodeStatus::default()
         };
+        // Replace each message by the fixed text for its cause.
         if let Some(health) = &mut public.health {
             health
                 .faults
@@ -39,6 +42,8 @@ impl NodeStatus {
                 .chain(&mut health.warnings)
                 .for_each(|it| *it = it.cause.into());
         }
+        // Of a CASPaxos proposer's status, keep only which acceptors block writes in any of its
+        // event loops (shards).
         let shards = self.proposer.shards.iter().chain([&self.proposer]);
         for (id, _) in shards.flat_map(|it| &it.acceptors).filter(|(_, it)| it.blocks_writes) {
             public.proposer.acceptors.entry(id.clone()).or_default().blocks_writes = true;
