@@ -1,9 +1,12 @@
 //! The steps that start and finish a restore, by raising the cluster's restore mark.
 //!
-//! Each run of a restore, merge or import has a [`RestoreMark`] of its own, and its batches are
-//! applied only while that is the cluster's mark. The tool names the mark that a step starts
-//! from, and the mark only rises. So a step that a hung node delivers late has no effect, and a
-//! run that has ended never resumes.
+//! A *run* is one execution of a restore, merge or import by `gryadkactl` (the *tool*), which
+//! writes keys in batches. The *mark* is a cluster-wide number: a count in the high bits, and in
+//! the low bits the ID of the backup whose restore blocks clients, or 0.
+//!
+//! Each run has a [`RestoreMark`] of its own, and its batches are applied only while that is the
+//! cluster's mark. The tool names the mark that a step starts from, and the mark only rises. So a
+//! step that a hung node delivers late has no effect, and a run that has ended never resumes.
 
 use std::num::NonZeroU32;
 
@@ -59,7 +62,8 @@ impl RestoreStep {
     /// The mark to which a cluster at `current` must rise; `None` if the step is done or obsolete.
     pub fn raise_at(self, current: RestoreMark) -> Option<RestoreMark> {
         let is_due = match self {
-            // A node may have set the mark to `AWAITED` since the tool read it. Start anyway.
+            // A node that runs with `--await-restore` may have set the mark to `AWAITED` since the
+            // tool read it. Start anyway.
             RestoreStep::Start { after, backup: Some(_) } if current == RestoreMark::AWAITED => {
                 after <= current
             }

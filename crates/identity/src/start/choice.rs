@@ -4,6 +4,10 @@
 //!    itself.
 //! 2. **A member bootstraps only if there is no [evidence](crate::bootstrap_evidence) of an
 //!    existing cluster.**
+//!
+//! A *store* is a member's data on disk, and the cluster knows it by its *nonce*, a random number
+//! that is generated with it. A cluster that knows another nonce for this member shows that the
+//! member has lost its earlier store.
 
 use std::time::Duration;
 
@@ -42,6 +46,7 @@ pub enum Start<Peer> {
     Join,
     /// The member takes part in bootstrapping a new cluster.
     Bootstrap,
+    /// The member asks its peers again later.
     Wait(BootstrapObstacle<Peer>),
     /// The member exits, because most peers know a cluster without this store. An operator decides.
     Exit,
@@ -53,6 +58,7 @@ pub fn choose<Peer: Ord>(
     Peers { responses, evidence, listened }: Peers<'_, Peer>,
 ) -> Start<&Peer> {
     let objections = responses.know_another_store + responses.exclude_it;
+    // With `self_repair`, a member may replace a lost store without an operator.
     if responses.know_another_store > 0 && flags.self_repair {
         Start::Rejoin
     } else if responses.know_this_store > 0 {

@@ -1,7 +1,8 @@
-//! Decides whether a data directory belongs to a current member, a former one or another cluster.
-//! This runs before [`plan`](super::plan) where volumes outlive their members, as in Kubernetes.
+//! Decides whether a data directory belongs to a current member, a removed one or another cluster.
+//! In Kubernetes, volumes outlive their members, so `gryadkactl` runs this in each pod before the
+//! server starts and calls [`plan`](super::plan).
 //!
-//! A volume belongs to a member by that member's ID. URLs change, so they prove nothing here.
+//! The member ID on a volume decides whose it is. URLs change, so they prove nothing here.
 
 use std::collections::BTreeSet;
 
@@ -31,10 +32,11 @@ pub enum ListedMember {
     Nothing,
     /// A member that has never run.
     Added,
-    /// A member that has run, or any acceptor.
+    /// A Raft member that has run, or any CASPaxos acceptor.
     Started,
 }
 
+/// What to do with the directory. To *set it aside* is to move its data away and start empty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DirectoryStatus {
     /// The server starts on the directory as it is, and its own plan decides the rest.
@@ -52,7 +54,8 @@ pub enum DirectoryStatus {
     Foreign,
 }
 
-/// Decides how the directory relates to the cluster. Without a `listing`, it is never set aside.
+/// Decides how the directory relates to the cluster. `stored` is `None` for an empty directory, and
+/// `listing` is `None` if no cluster responds. Without a `listing`, it is never set aside.
 pub fn standing(stored: Option<Stored>, listing: Option<&Listing>) -> DirectoryStatus {
     let (stored, Listing { cluster, ids, place }) = match (stored, listing) {
         (None, None) => return DirectoryStatus::Bootstrap,

@@ -4,6 +4,11 @@
 //! actions in order. The last action may yield a [`Response`], with which they ask again. A crash
 //! after any action loses nothing, because the next start plans the rest.
 //!
+//! The *store* is the member's replicated data on disk. In a *repair*, the member *sets aside* a
+//! bad store (moves it into a subdirectory), and fills a new one from the other members. The
+//! `Record` is a file outside the store that tracks this: its stage goes from `Intact` through
+//! `Corrupt` or `Diverged` to `SettingAside` and `Replacing`, and back to `Intact`.
+//!
 //! 1. **The directory takes precedence over the flags**, which describe only the first start.
 //! 2. **A lost store is never replaced silently.** The member may have voted with it. It returns
 //!    through a repair, which a quorum of the others admits, or it exits.
@@ -54,6 +59,7 @@ impl Facts {
 /// The operator's settings for the member.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Flags {
+    /// Whether a corrupt, missing or stale store is replaced without an operator.
     pub self_repair: bool,
     /// Whether the flags list no other member.
     pub is_alone: bool,
@@ -164,6 +170,7 @@ pub fn plan(facts: &Facts, flags: Flags, response: Response) -> Result<Vec<Actio
         Response::Unusable { is_damaged: true } if can_be_repaired => vec![Run(Mode::StandIn)],
         Response::Unusable { .. } => return Err(Error::Unusable),
         Response::Corrupt if record.members.len() > 1 => fail(Stage::Corrupt),
+        // The record lists no other member from which the data could be fetched.
         Response::Corrupt => Vec::new(),
         Response::Diverged => fail(Stage::Diverged),
         Response::Readable => fail(record.stage.clone()),
@@ -195,7 +202,8 @@ pub fn plan(facts: &Facts, flags: Flags, response: Response) -> Result<Vec<Actio
     })
 }
 
-/// Plans to move the store aside, or to continue doing so after a crash.
+/// Plans to move the store aside, or to continue doing so after a crash. `reported` is the cluster
+/// ID that was read from the store, so the store is readable and must be kept (rule 4).
 fn set_aside(
     Facts { record, store_id, set_aside, now }: &Facts,
     reported: Option<ClusterId>,
