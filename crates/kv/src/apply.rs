@@ -1,4 +1,6 @@
-//! The state machine, which applies a command to a record.
+//! The state machine of a single key, which both CASPaxos and Raft use. It applies a command to the
+//! key's `Record`: its value, and the indices at which it was created and last modified, as in
+//! etcd's v2 API. A deleted key's record (a *tombstone*) has no value.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -45,6 +47,7 @@ pub fn apply(before: &Record, command: &Command, index: u64) -> Outcome {
             Outcome { verdict: Verdict::Done, before: before.clone(), after: before.clone() }
         }
         Ok(Change::To(value)) => {
+            // As in etcd, an unconditional write creates the key again.
             let is_created = !before.is_live() || matches!(command, Command::Set(_));
             // A tombstone keeps the created index of the deleted key.
             let is_created = is_created && value.is_some();
@@ -97,6 +100,8 @@ fn integer(value: Option<&Bytes>) -> Option<i64> {
     std::str::from_utf8(value).ok()?.parse().ok()
 }
 
+/// Stores the next version of a `{"ver": N, "val": ...}` value if `pair.ver` is the stored version.
+/// As in Gryadka JS, the upstream implementation, a mismatch changes nothing and is not an error.
 fn write_version(pair: &VersionedJson, old: Option<&Bytes>) -> Change {
     let stored = match old {
         None => Some(0),

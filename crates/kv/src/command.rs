@@ -1,4 +1,5 @@
-//! The commands that operate on a single key.
+//! The commands that operate on a single key's *record*: its value, and the indices of its creation
+//! and last modification. `apply.rs` executes them.
 
 use bytes::Bytes;
 use health::capacity::{Cost, Effect};
@@ -43,6 +44,7 @@ impl Command {
     /// Estimates the memory and quota that the command needs, for a key of `name_bytes` bytes.
     pub fn cost(&self, name_bytes: usize) -> Cost {
         match self {
+            // `Frees` is the effect of any command that adds no data, including a read.
             Command::Get => Cost::of(Effect::Frees),
             Command::Delete | Command::CompareAndDelete(_) => Cost::dead_register(name_bytes),
             Command::Update(_) | Command::CompareAndSwap(..) => Cost::of(Effect::Adds),

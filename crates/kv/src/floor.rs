@@ -1,9 +1,12 @@
 //! Chooses the *floor* above which indices and revisions continue after a restore or a recovery.
 //!
-//! A backup does not know which fencing tokens were issued after it, by its own cluster or by any
-//! that was restored from it. So the floor is a reading of the clock, in a unit so small that a
-//! cluster counts more slowly. Each floor then exceeds every number that an earlier one has led to.
-//! Adding a constant by default would put the counters ahead of the clock, and lose that guarantee.
+//! Clients use these numbers as fencing tokens, so none may be issued twice. But a backup does not
+//! know which were issued after it, by its own cluster or by any that was restored from it. So the
+//! floor is a reading of the clock, in a small unit. As long as a cluster counts more slowly than
+//! the clock on average, each floor exceeds every number that was counted from an earlier floor.
+//!
+//! A *bump* is how many numbers the operator wants skipped. The default bump is not added to a
+//! counter that is behind the clock, because that could put it ahead and lose the guarantee.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -13,8 +16,8 @@ use crate::DEFAULT_INDEX_BUMP;
 pub const EPOCH: Duration = Duration::from_secs(1_767_225_600);
 /// The microseconds from `EPOCH` to the start of 2028.
 const FAST_MICROS: u64 = 730 * 86_400 * 1_000_000;
-/// From 2028 on, the clock counts 20,000 a second. That keeps it below 10^14, above which Lua's
-/// cjson rounds numbers, until 2086.
+/// From 2028 on, the clock counts 20,000 a second. Until 2086, that keeps it below 10^14, above
+/// which Lua's cjson rounds numbers.
 const SLOW_TICK_MICROS: u64 = 50;
 /// The largest bump. Indices cannot be lowered again, so a typo must not use up their range.
 pub const MAX_BUMP: u64 = 100 * DEFAULT_INDEX_BUMP;
@@ -30,12 +33,13 @@ pub enum Counter {
     Key,
 }
 
-/// How many numbers the operator wants skipped. With 0, both kinds keep the counter.
+/// How many numbers the operator wants skipped. With 0, the counter stays as it is.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Bump {
-    /// `--bump-index`: up to the clock. Any value but the default also skips at least that many.
+    /// `--bump-index`: skip to the clock's reading. Any value but the default also skips at least
+    /// that many numbers.
     AtLeast(u64),
-    /// `--exact-bump`: this many, whatever the clock shows.
+    /// `--exact-bump`: skip this many, whatever the clock shows.
     Exactly(u64),
 }
 
@@ -74,15 +78,18 @@ pub fn floor(
     let micros = u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX);
     let slowed = micros.min(FAST_MICROS) + micros.saturating_sub(FAST_MICROS) / SLOW_TICK_MICROS;
     let clock = match counter {
+        // Use milliseconds where possible, so that release 0.9.0 accepts the floor.
         Counter::Key if highest <= LOW_FLOORS => micros / 1000,
-        // No bump leads this far ahead. Release 0.10.0 does, as it counts microseconds after 2027
-        // too, and only its unit stays above its other restores of the same data.
+        // No bump puts a counter this far ahead, so it comes from a restore by release 0.10.0,
+        // which counts microseconds after 2027 too. Only microseconds stay above that release's
+        // other restores of the same data.
         _ if highest > slowed + 2 * MAX_BUMP => micros,
         _ => slowed,
     };
     let least = match highest < clock {
         true => clock,
-        // The counter is ahead of the clock, which so can only tell two restores apart.
+        // The counter is ahead of the clock. Skip the default bump plus a part of the clock's
+        // reading, so that two restores of the same data get different floors.
         false => highest.saturating_add(DEFAULT_INDEX_BUMP + clock % DEFAULT_INDEX_BUMP),
     };
     Ok(if bump == Bump::DEFAULT { least } else { least.max(bumped) })

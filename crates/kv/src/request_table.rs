@@ -13,7 +13,7 @@ use super::{Command, Outcome, Record, RequestId, Submission, Verdict, apply};
 /// The most recent requests with an ID that changed a key or tried to.
 ///
 /// At most [`RequestTable::MAX_REQUESTS`] are kept, and the oldest is evicted first. A client that
-/// numbers its requests has only one entry.
+/// numbers its requests, with IDs of the form `CLIENT:NUMBER`, has only one entry: its latest.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct RequestTable {
     requests: Vec<AppliedRequest>,

@@ -1,4 +1,8 @@
 //! Byte strings that are stored once, however many records refer to them.
+//!
+//! It saves memory in large indexes. The strings are packed into *pages* of `PAGE_SLOTS` strings,
+//! which avoids an allocation for each. The hash tables (*shards*) hold only the strings' numbers.
+//! Tests use tiny sizes, to reach every case with few strings.
 
 use std::collections::BTreeSet;
 use std::hash::BuildHasher;
@@ -31,7 +35,9 @@ pub struct Interner {
 struct Pages(Vec<Option<Box<Page>>>);
 
 struct Page {
+    /// The strings of all slots, back to back.
     bytes: Vec<u8>,
+    /// Where each slot's string ends in `bytes`.
     ends: [u16; PAGE_SLOTS],
     /// Zero for a free slot.
     references: [u32; PAGE_SLOTS],
@@ -136,6 +142,7 @@ impl Interner {
         (hash >> 32) as usize & (self.shards.len() - 1)
     }
 
+    /// Adds a stored string's number to its hash table.
     fn list(&mut self, hash: u64, id: u32) {
         let shard = self.shard_of(hash);
         let hash_of = |id: &u32| self.hasher.hash_one(self.pages.get(*id));

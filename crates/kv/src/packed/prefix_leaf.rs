@@ -1,4 +1,6 @@
-//! Neighboring byte strings with short values. The prefix that they share is stored once.
+//! A leaf of a `PrefixMap`: a run of neighboring keys with short values, in one buffer. The prefix
+//! that the keys share is stored once. An entry is *live* or a *tombstone* (marked as deleted), and
+//! `at` is an entry's position in the leaf.
 
 use std::cmp::Ordering;
 use std::ops::Range;
@@ -80,6 +82,7 @@ impl Leaf {
     }
 
     pub fn insert(&mut self, at: usize, key: &[u8], value: &[u8], is_tombstone: bool) {
+        // The first key becomes the prefix, and a key without that prefix shortens it.
         if self.ends.is_empty() {
             *self = self.copy(0..0, key);
         } else if !key.starts_with(self.prefix()) {
@@ -128,6 +131,7 @@ impl Leaf {
     /// Copies a range of entries into a new leaf. All of them must start with `prefix`.
     fn copy(&self, range: Range<usize>, prefix: &[u8]) -> Leaf {
         let prefix = &prefix[..prefix.len().min(MAX_PREFIX_BYTES)];
+        // A shorter prefix adds its lost bytes to each entry, and a longer one drops bytes.
         let added = self.prefix().get(prefix.len()..).unwrap_or_default();
         let dropped_bytes = prefix.len().saturating_sub(self.prefix_bytes);
         let kept = range.map(|at| self.start(at) + dropped_bytes..self.ends[at] as usize);

@@ -1,4 +1,5 @@
-//! An ordered map from byte strings to short values.
+//! An ordered map from byte strings to short values, for in-memory indexes with millions of keys.
+//! It is a B-tree of *leaves*, each of which packs neighboring keys and stores their prefix once.
 //!
 //! An entry is *live* or a *tombstone* (marked as deleted). Marking one takes no extra memory, and
 //! a cursor can pass over any number of tombstones in logarithmic time.
@@ -47,6 +48,7 @@ fn is_oversized(leaf: &Leaf) -> bool {
     leaf.len() > MAX_ENTRIES || (leaf.len() > 1 && leaf.size_bytes() > MAX_BYTES)
 }
 
+/// Updates `live_leaves` after a leaf has changed. `had_live` says whether it is listed there.
 fn note_liveness(
     live_leaves: &mut BTreeSet<LowerBound>,
     bound: &LowerBound,
@@ -130,6 +132,7 @@ impl PrefixMap {
         let lower = leaf.key(middle - 1);
         let upper = leaf.key(middle);
         assert!(bound[..] <= lower[..] && lower < upper, "the keys ascend from the leaf's bound");
+        // The shortest prefix of `upper` that is greater than `lower`.
         let separator = &upper[..=common_length(&lower, &upper)];
         self.store(bound, leaf.part(0..middle));
         self.store(LowerBound::from(separator), leaf.part(middle..leaf.len()));

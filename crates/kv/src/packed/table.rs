@@ -1,5 +1,5 @@
-//! An ordered table of records of numbers. It is a B-tree of *leaves*, each of which packs a run of
-//! consecutive records.
+//! An ordered table of records of numbers, for in-memory indexes with millions of entries. It is a
+//! B-tree of *leaves*, each of which packs a run of consecutive records.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
@@ -211,7 +211,7 @@ impl<const K: usize, const N: usize> Table<K, N> {
 
     /// The records from a key on, in order.
     pub fn ascending(&self, key: [u64; K]) -> impl Iterator<Item = [u64; N]> {
-        // `flat_map` would move each record several times.
+        // This is written out because `flat_map` would move each record several times.
         let (mut leaves, mut current) = (self.leaves_from(key), None::<(&Leaf<N>, usize)>);
         std::iter::from_fn(move || {
             while current.is_none_or(|(leaf, at)| at == leaf.len()) {
@@ -242,6 +242,7 @@ impl<const K: usize, const N: usize> Table<K, N> {
         mut visit: impl FnMut(&[u64; N]),
     ) -> Option<[u64; K]> {
         for (leaf, start) in self.leaves_from(from) {
+            // A leaf that cannot match is skipped, and costs only one record of the budget.
             let end = if leaf.may_have(field, value) { leaf.len() } else { start + 1 };
             for record in (start..end.min(leaf.len())).map(|at| leaf.get(at)) {
                 let Some(rest) = budget.checked_sub(1) else { return Some(key_of(&record)) };

@@ -1,5 +1,8 @@
-//! A leaf holds neighboring records of a table. A row stores only those bytes of each field that
-//! differ between the leaf's records.
+//! A leaf of a `Table`: neighboring records of `N` numbers each, packed to save memory.
+//!
+//! Each record has a fixed-size *row*, which stores only the bytes of each field that differ
+//! between the leaf's records. For the values 0x1234 and 0x1256, `shared` is 0x1200, `varying` is
+//! 0xff, and the rows hold 0x34 and 0x56. `at` is a record's position in the leaf.
 
 use std::array;
 use std::cmp::Ordering;
@@ -106,6 +109,7 @@ impl<const N: usize> Leaf<N> {
     /// Inserts a record, or with `replaces` overwrites the one that is there.
     pub fn put(&mut self, at: usize, record: &[u64; N], replaces: bool) {
         assert!(at + usize::from(replaces) <= self.count, "the position is in the leaf");
+        // Repack the leaf if the record differs in a byte that the rows do not store.
         if !(0..N).all(|field| self.may_have(field, record[field])) {
             let mut records = self.records();
             records.splice(at..at + usize::from(replaces), [*record]);

@@ -1,4 +1,5 @@
-//! Applies requests to the tree, so that one with an idempotency key takes effect only once.
+//! Applies requests to etcd v2's tree of keys and directories (its *nodes*) on a Raft replica, so
+//! that a request with an idempotency key takes effect only once.
 //!
 //! A *command* acts on one key and ignores directories. A v2 *write* may also use TTLs and
 //! directories, and is *plain* if a command can express it. Both are remembered in one
@@ -56,13 +57,15 @@ pub fn submit<N: NodesMut>(
     if is_named {
         nodes.set_requests(key, requests)?;
     }
+    // The key is absent, so let its request table expire.
     if (is_changed || is_named) && !outcome.after.is_live() {
         nodes.retire_requests(key)?;
     }
     Ok(outcome)
 }
 
-/// Whether neither the effect of a command nor any response depends on the previous record.
+/// Whether neither the effect of a command nor any response depends on the previous record. Such a
+/// *blind* write saves the read of that record.
 pub fn is_blind(submission: &Submission, is_awaited: bool) -> bool {
     matches!(submission.command, Command::Set(_))
         && submission.id_to_remember().is_none()
@@ -113,6 +116,7 @@ pub fn write_with<N: NodesMut>(
     if requests.is_empty() {
         nodes.set_requests(&key, RequestTable::default())?;
     }
+    // `true` asks for the previous node, which the response to a retry needs.
     let result = apply(nodes, write, parents, true)?;
     let acts_like_command = write.is_plain()
         && match (&result, result_of(&key, write, outcome.clone(), index)) {

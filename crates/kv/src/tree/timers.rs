@@ -1,4 +1,10 @@
-//! One replica's timers for all TTLs (leases). Times are readings of its monotonic clock.
+//! One replica's timers for the TTLs of etcd v2's keys and directories (*nodes*). Times are
+//! readings of the replica's monotonic clock.
+//!
+//! A `Lease` is a node's replicated TTL: the time left, and the index of the write that set it.
+//! When a timer is due, the replica proposes a `Countdown` with the time that remains. Zero removes
+//! the node. Any other value is a *checkpoint*: it is stored, so that a restart resumes from it
+//! instead of granting the whole TTL again.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,7 +14,7 @@ use crate::tree::expiry::Countdown;
 use crate::tree::nodes::{Kind, Lease};
 use crate::v2::Ttl;
 
-/// The least time between checkpoints of a lease. One is due after a tenth of its remaining time.
+/// A checkpoint is due after a tenth of a lease's remaining time, but not sooner than this.
 const MIN_CHECKPOINT_INTERVAL: Duration = Duration::from_secs(60);
 /// The limit on the total node size in one call of `Timers::due`, which bounds the expiry events.
 const MAX_ROUND_BYTES: u64 = 8 << 20;

@@ -1,4 +1,5 @@
-//! The writes of the v2 API. Every check comes before the first change.
+//! Applies the writes of etcd's v2 API to its tree of keys and directories (*nodes*). Every check
+//! comes before the first change, so a rejected write changes nothing.
 //!
 //! A key and a directory may have the same name. A stored directory is *explicit* if a client asked
 //! for it, and *automatic* if it was only created as a parent. An *implicit* one is not stored.
@@ -39,6 +40,7 @@ pub fn apply<N: NodesMut>(
         }
     };
     match write.operation {
+        // A refresh renews the TTL of an existing node, and keeps its value.
         Operation::Set if write.refresh => update(nodes, &key, write, parents),
         Operation::Set | Operation::Create | Operation::CreateInOrder => {
             create(nodes, &key, write, parents, needs_previous)
@@ -78,6 +80,7 @@ fn create<N: NodesMut>(
     }
     let replaces = write.operation == Operation::Set;
     let same_name = nodes.directory(key.as_str())?;
+    // A blind write does not depend on the old record, so storage may skip reading it.
     let is_blind = replaces && !needs_previous && !write.dir && same_name.is_none();
     let before = if is_blind { nodes.replaced_record(key)? } else { nodes.record(key)? };
     if !replaces && before.is_live() {
@@ -94,6 +97,7 @@ fn create<N: NodesMut>(
         return reject(nodes, code, key);
     }
     let (previous, index) = (key_node(nodes, key, before)?, nodes.index() + 1);
+    // The new node replaces an empty automatic directory of the same name.
     if same_name.is_some_and(|it| !it.is_explicit) && nodes.first_below(key.as_str())?.is_none() {
         nodes.set_directory(key.as_str(), None);
     }

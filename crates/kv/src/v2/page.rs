@@ -1,4 +1,4 @@
-//! Listing a directory of any size, one bounded page at a time.
+//! Lists a directory of etcd's v2 API, of any size, one bounded page at a time.
 //!
 //! A *node* is a key or directory. Its *path* is its name relative to the listed directory, plus a
 //! slash if it is a directory. Pages are in the byte order of paths, so a directory directly
@@ -110,6 +110,8 @@ impl PageBuilder {
         if !self.admits(&path, node.size_bytes()) {
             return;
         }
+        // If the listing does not descend as far as the node, it shows the ancestor at which it
+        // stops. The cursor then moves past all of that ancestor's contents.
         let cut = self.rest.cut(&path).unwrap_or(&path);
         let parent_bytes = cut.trim_end_matches('/').rfind('/').map_or(0, |slash| slash + 1);
         let (parent, segment) = cut.split_at(parent_bytes);
@@ -142,6 +144,8 @@ impl PageBuilder {
         self.page
     }
 
+    /// Whether the node at `path` belongs to this page. It charges `bytes` to the page, and ends
+    /// the page if a limit was already used up.
     fn admits(&mut self, path: &str, bytes: usize) -> bool {
         if self.is_full() || self.has_passed(path) {
             return false;

@@ -1,4 +1,7 @@
-//! `Write`: a validated PUT, POST or DELETE of the v2 API, and its conversion to a `Command`.
+//! `Write`: a validated PUT, POST or DELETE of etcd's v2 API, and its conversion to a `Command`.
+//!
+//! A write acts on a *node*, which is a key or a directory, and may set a TTL. A `Command` is the
+//! simpler operation on one key, without directories or TTLs.
 
 use bytes::Bytes;
 use health::capacity::{Cost, Effect};
