@@ -1,6 +1,12 @@
 //! The benchmark goals: the baseline that each result is divided by, and the required ratio.
 //!
-//! A goal checks a claim in the manual, independently of the machine's speed.
+//! A goal checks a claim in the manual, independently of the machine's speed. The report shows
+//! whether each is met. For example, the first row of `GOALS` requires that, in three workloads,
+//! both of gryadka's protocols serve at least twice the rate of etcd's v2 API.
+//!
+//! A *subject* is a system under test, such as gryadka with `Raft`, a real etcd, or `Limits`, a
+//! no-op HTTP server. A *server* is a subject with a number of connection threads. The *earlier
+//! build* is the gryadka build that `--before` names, which is measured to detect regressions.
 
 use self::Baseline::*;
 use self::Bound::{AtLeast, AtMost, Shown};
@@ -64,8 +70,8 @@ const SECOND_TRIP: &str = "two writes in three need a second round trip";
 const COLD_KEY: &str = "a key that was not written recently needs a second round trip";
 const ONE_COPY: &str = "three replicas share the cores, and Redis has one copy";
 
-/// The names of workloads or groups, the metric, its baseline, the servers, the bound, and what
-/// limits the result other than the speed of our code.
+/// The names of workloads or groups (separated by spaces), the metric, its baseline, the servers,
+/// the bound, and a remark for the report on what limits the result other than our code's speed.
 pub type Goal = (&'static str, Metric, Baseline, Servers, Bound, &'static str);
 
 #[rustfmt::skip]

@@ -1,4 +1,11 @@
-//! The command lines and files of each server, as a [`Cluster`] that is not started yet.
+//! The command lines and files of each benchmarked server, as a [`Cluster`] that is not started
+//! yet.
+//!
+//! The *subject* is the system under test: a real etcd or Redis, one of our servers (`gryadka`,
+//! `gryadka-etcd` or `raftkvd`), or `Limits`, a no-op HTTP server that needs no process.
+//!
+//! Our node N, counted from 1, is named `pN`. It serves clients at `base_port` + N, and peers 100
+//! ports higher. Its acceptor's Redis server is 300 higher, and its own Redis listener 350.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -195,6 +202,7 @@ impl Launch {
             let is_kept = |name: &_| name == "PATH" || name == "LLVM_PROFILE_FILE";
             command.env_clear().envs(std::env::vars_os().filter(|(name, _)| is_kept(name)));
         }
+        // With `key`, a pipelined Redis connection commits different keys concurrently.
         command.envs(self.setup.has_slow_disk.then_some(("GRYADKA_REDIS_ORDER", "key")));
         command.envs(self.server.threads.map(|threads| ("GRYADKA_THREADS", threads.to_string())));
         command.current_dir(&self.directory);

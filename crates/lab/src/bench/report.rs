@@ -1,4 +1,8 @@
-//! Formats the results and their goals as Markdown tables.
+//! Formats benchmark results and their goals as Markdown tables.
+//!
+//! A *series* has the values of one metric for one workload and server, one value per round. A
+//! *goal* bounds the ratio of a series to a *baseline*, such as the same workload on etcd. The
+//! *earlier build* is the gryadka build that `--before` names.
 
 use std::collections::BTreeSet;
 

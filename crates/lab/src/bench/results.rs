@@ -1,4 +1,5 @@
-//! The results of a run: for each workload, server and metric, one value per round.
+//! The results of a benchmark run: for each workload, server and metric, one value per *round* (one
+//! repetition of all measurements).
 
 use derive_more::Display;
 use serde::Serialize;
@@ -52,6 +53,7 @@ pub type Sample = Vec<(Metric, f64)>;
 pub struct Series {
     pub metric: Metric,
     pub workload: String,
+    /// The table of the report in which the workload appears.
     pub group: &'static str,
     #[serde(flatten)]
     pub server: Server,
@@ -67,7 +69,8 @@ impl Series {
         }
     }
 
-    /// The median of the ratios within each round, which cancels out the drift of the machine.
+    /// Divides this series by `other`. It takes the median of the ratios within each round, which
+    /// cancels out the drift of the machine.
     pub fn over(&self, other: &Series) -> f64 {
         let rounds = self.figures.iter().zip(&other.figures);
         median(&Vec::from_iter(rounds.map(|(own, other)| own / other))).unwrap_or(f64::NAN)

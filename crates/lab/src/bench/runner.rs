@@ -1,5 +1,9 @@
-//! Runs suites. The servers alternate in each round, so a slowdown of the machine affects all
-//! alike.
+//! Runs benchmark *suites*, which are lists of workloads, on each server under test. The servers
+//! alternate in each round, so a slowdown of the machine affects all alike.
+//!
+//! Each round normally starts new clusters (`Testbed`s). With `Schedule::Turns`, each workload
+//! keeps its cluster for all rounds, so that it is filled only once, and the cluster is suspended
+//! with SIGSTOP while the others run.
 
 use std::net::Ipv4Addr;
 
@@ -23,8 +27,8 @@ struct Slot<'a> {
     testbed: Option<Testbed>,
 }
 
-/// Runs the suites. A server that fails leaves its suite, and the others go on, because each takes
-/// minutes. [`Results::check`] reports that.
+/// Runs the suites. A server that fails is skipped for the rest of its suite, but the others go on,
+/// because a suite takes minutes. [`Results::check`] reports the failure.
 pub async fn run(suites: &[Suite], options: &Options) -> Results {
     let mut results = Results::default();
     for suite in suites {
@@ -57,6 +61,8 @@ pub async fn run(suites: &[Suite], options: &Options) -> Results {
     results
 }
 
+/// Assigns workloads to clusters. Consecutive workloads with the same setup share one, except with
+/// `Schedule::Turns`.
 fn slots<'a>(suite: &'a Suite, options: &Options) -> Vec<Slot<'a>> {
     let (mut slots, takes_turns) = (Vec::new(), suite.schedule == Schedule::Turns);
     for workloads in suite.workloads.chunk_by(|a, b| !takes_turns && a.setup == b.setup) {
@@ -72,7 +78,8 @@ fn slots<'a>(suite: &'a Suite, options: &Options) -> Vec<Slot<'a>> {
     slots
 }
 
-/// If there is an earlier build, it precedes each of our subjects.
+/// Lists the servers to measure. Each of our subjects (systems under test) runs with each of the
+/// suite's thread counts, after the earlier build that `--before` names, if there is one.
 fn servers(suite: &Suite, options: &Options) -> Vec<Server> {
     let mut servers = Vec::new();
     for &subject in &options.subjects {

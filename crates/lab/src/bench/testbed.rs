@@ -1,4 +1,5 @@
-//! The cluster under test: real processes on loopback, whose files are removed when it is dropped.
+//! The cluster that a benchmark measures: real processes on loopback, whose files are removed when
+//! it is dropped. Its *subject* is the kind of server, such as gryadka, etcd or Redis.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -39,6 +40,7 @@ pub struct Testbed {
     /// The client URL of each node.
     pub urls: Vec<String>,
     security: Security,
+    /// The no-op HTTP server of the subject `Limits`, which runs in this process.
     _limits: Option<Limits>,
 }
 
@@ -85,6 +87,7 @@ impl Testbed {
 
     async fn probe(&self, node: usize) -> Result {
         match self.launch.server.subject {
+            // `Cluster::start` has already probed this node.
             _ if self.cluster.nodes[node].url.is_some() => {}
             Subject::Redis => drop(TcpStream::connect(self.launch.redis_address(node)).await?),
             Subject::GryadkaEtcd => drop(self.v3_client(node).await?.get("probe").await?),
@@ -93,7 +96,8 @@ impl Testbed {
         Ok(())
     }
 
-    /// Stops nodes with SIGTERM. Only then do instrumented programs write their profile.
+    /// Stops nodes with SIGTERM. Only then do binaries that are instrumented for profile-guided
+    /// optimization write their profile.
     pub async fn stop_nodes(&mut self, nodes: impl IntoIterator<Item = usize>) -> Result {
         for node in nodes {
             let (Node { name, process, .. }, began) =

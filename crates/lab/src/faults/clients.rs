@@ -1,8 +1,9 @@
 //! The clients of a fault experiment, each of which stays with one node, and their results.
 //!
-//! Each client increments its own key, as in the upstream Perseus: it reads, then creates the key
-//! or swaps in the next value. A second client per node does the same with shared keys, which
-//! exposes a node that returns wrong results.
+//! Each client increments its own key, as in the upstream Perseus benchmark: it reads, then creates
+//! the key or swaps in the next value. A second client per node does the same with shared keys. All
+//! requests go into a history for the linearizability check, in which the shared keys expose a node
+//! that returns wrong results.
 //!
 //! A client runs either in a closed loop or at a fixed rate. At a fixed rate, latency counts from
 //! when an increment was due, so a stalled node delays all increments and not just one.

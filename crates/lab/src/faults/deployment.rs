@@ -1,4 +1,5 @@
-//! A deployed target: its hosts, its processes and its files.
+//! A deployed *target* of a fault experiment: its simulated hosts, its processes and its files. A
+//! target is a system under test: gryadka, etcd, or a *product* that a JSON file describes.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -28,7 +29,7 @@ pub struct DeployedTarget {
     pub directory: PathBuf,
     /// The `strace` processes that slow down syncs, by node index.
     pub tracers: BTreeMap<usize, Process>,
-    /// Whether each node has its own 300 MiB tmpfs.
+    /// Whether each node has its own 300 MiB tmpfs, which the fault `FullDisk` can fill.
     pub has_small_disks: bool,
 }
 

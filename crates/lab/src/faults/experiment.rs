@@ -1,4 +1,8 @@
-//! Runs an experiment: every fault on every target, a number of times.
+//! Runs a fault experiment: every fault on every *target* (system under test), a number of times.
+//!
+//! In each *run*, clients use a cluster of real processes before, during and after one fault, and
+//! their history is checked for linearizability. The *site* is the running cluster, which
+//! consecutive runs on a target reuse.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,5 @@
-//! The faults that the laboratory injects, and how each is started and undone.
+//! The faults that an experiment injects into a running cluster of real processes (the *site*),
+//! whose nodes each have a network namespace. A run calls `begin`, `last` and `end`, in that order.
 
 use std::fs::File;
 use std::process::Command;
@@ -106,6 +107,7 @@ impl Fault {
                 }
             }
             Fault::SlowDisk => {
+                // The keeper is the process that writes to disk: the node, or its Redis server.
                 let process = site.cluster.nodes[victim].keeper().id().unwrap_or_default();
                 let mut strace = Command::new("strace");
                 strace.args(["-f", "-q", "-e", "trace=fsync,fdatasync"]);

@@ -1,4 +1,5 @@
-//! Load from clients of any API, each of which has one operation in flight.
+//! Closed-loop benchmark load from clients of any API: each client has one operation in flight. It
+//! also fills a cluster with keys before a measurement.
 
 use std::fmt::Display;
 use std::time::{Duration, Instant};
@@ -55,8 +56,8 @@ pub async fn run_client<C, T, E: Display>(
     }
 }
 
-/// A busy machine may cause some failures. It is an error if they prevail, because a result or a
-/// profile would then describe the handling of errors.
+/// Combines the clients' tallies. A busy machine may cause some failures. It is an error if most
+/// operations fail, because a result or a profile would then describe the handling of errors.
 pub fn outcome(tallies: Vec<Tally>, elapsed: Duration) -> Result<Outcome> {
     let (latencies, errors): (Vec<_>, Vec<_>) = tallies.into_iter().unzip();
     let (latencies, errors) = (latencies.concat(), errors.concat());

@@ -1,4 +1,5 @@
-//! A gRPC client that only copies prepared frames and counts the bytes of responses.
+//! A gRPC load generator for benchmarks of etcd's v3 API. It only copies prepared frames and counts
+//! the bytes of responses.
 //!
 //! A complete client takes about as much CPU per call as the server, and would cap the rates
 //! on a small machine. This one decodes neither headers nor messages: a call has succeeded if
@@ -42,6 +43,7 @@ const READ_BYTES: usize = 256 << 10;
 pub struct Call {
     headers: Vec<u8>,
     body: Vec<u8>,
+    /// The response sizes that count as a success.
     response_bytes: Range<usize>,
 }
 
@@ -62,6 +64,7 @@ impl Call {
             }
         }
         let message = request.encode_to_vec();
+        // gRPC's framing: a zero for "not compressed", and then the length.
         let body = [&[0][..], &(message.len() as u32).to_be_bytes(), &message].concat();
         Call { headers, body, response_bytes }
     }
@@ -233,6 +236,7 @@ impl<'a> Connection<'a> {
         self.send(HEADERS, END_HEADERS, self.next_stream, &call.headers);
         self.send(DATA, END_STREAM, self.next_stream, &call.body);
         self.streams.insert(self.next_stream, Stream { call, sent, received_bytes: 0 });
+        // The streams that a client opens have odd IDs.
         self.next_stream += 2;
     }
 

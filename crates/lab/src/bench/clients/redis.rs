@@ -1,4 +1,4 @@
-//! Load from `redis-benchmark`.
+//! Benchmarks the cluster under test (the `Testbed`) over Redis's protocol, with `redis-benchmark`.
 //!
 //! That program exits at the first error reply, so each early exit counts as one failure.
 
@@ -29,12 +29,14 @@ pub enum Command {
     Incr(Counters),
 }
 
+/// Which counters the clients increment. That decides how much the nodes contend for keys.
 #[derive(Clone, Copy, Debug)]
 pub enum Counters {
     /// All nodes use the same 1,000 counters.
     Shared,
     /// Each node has its own 1,000 counters.
     PerNode,
+    /// All nodes use a single counter.
     One,
 }
 
@@ -90,6 +92,7 @@ async fn increments(counters: Counters, testbed: &Testbed) -> io::Result<Sample>
     children.iter_mut().try_for_each(Child::start_kill)?;
     let (elapsed, usage) = (began.elapsed(), Usage::read(testbed));
     let mut outputs = try_join_all(children.into_iter().map(Child::wait_with_output)).await?;
+    // A process that was killed has no exit code, so this keeps the early exits.
     outputs.retain(|output| output.status.code().is_some());
     outputs.iter().for_each(log_failure);
     patterns.dedup();

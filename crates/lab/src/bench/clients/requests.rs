@@ -1,4 +1,6 @@
-//! Builds the keys and the requests of the v3 workloads.
+//! Builds the keys and the requests for benchmarks of etcd's v3 API. An *object* is a key with a 2
+//! KiB value, as Kubernetes stores them. Each `Call` has the range of response sizes that count as
+//! a success, because the load generator does not decode responses.
 
 use bytes::Bytes;
 use etcd_proto::compare::{CompareResult, CompareTarget, TargetUnion};
@@ -86,7 +88,8 @@ fn get(key: Bytes) -> RangeRequest {
     RangeRequest { key, ..Default::default() }
 }
 
-/// Puts an object if the key's revision compares so with zero, and otherwise reads the key.
+/// Puts an object if the key's mod revision compares with zero as `comparison` says, and otherwise
+/// reads the key. So `Equal` creates a key, and `Greater` updates one.
 pub fn put_if(key: Bytes, comparison: CompareResult) -> TxnRequest {
     let compare = Compare {
         result: comparison.into(),
@@ -103,6 +106,7 @@ pub fn put_if(key: Bytes, comparison: CompareResult) -> TxnRequest {
     }
 }
 
+/// Reads a page of objects from `first` on. The range ends after the prefix `/registry/pods/`.
 pub fn page(first: Bytes) -> RangeRequest {
     let range_end = Bytes::from_static(b"/registry/pods0");
     RangeRequest { range_end, limit: PAGE_OBJECTS as i64, ..get(first) }

@@ -1,4 +1,6 @@
-//! HTTP load from `wrk`.
+//! Benchmarks the cluster under test (the `Testbed`) with HTTP load from `wrk`. A generated Lua
+//! script builds the requests, and prints the results on one line. The *subject* is the kind of
+//! server.
 
 use std::time::Duration;
 
@@ -15,9 +17,9 @@ use crate::bench::testbed::{Nodes, Testbed};
 /// The kind of request, each for a random key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Request {
-    /// A write through the server's own API.
+    /// A write through the subject's native API: etcd's v2 or v3 API, or gryadka's `PUT /KEY`.
     Put,
-    /// A linearizable read through the server's own API.
+    /// A linearizable read through the subject's native API.
     Get,
     StaleGet,
     V2Put,
@@ -36,7 +38,7 @@ pub struct Load {
     pub value_bytes: usize,
 }
 
-/// The load from which the others differ.
+/// The default load, from which workloads derive their variants.
 pub const PUTS: Load = Load {
     request: Request::Put,
     nodes: Nodes::Leader,
@@ -135,7 +137,8 @@ end
         )
     }
 
-    /// The Lua arguments of the request for key number `n`. Eight digits are valid base64.
+    /// The Lua arguments of the request for key number `n`. etcd's v3 gateway takes keys in base64,
+    /// and eight digits are valid base64.
     fn arguments(&self, subject: Subject) -> &'static str {
         match (subject, self.request) {
             (Subject::EtcdV2, Request::Put) | (_, Request::V2Put) => {

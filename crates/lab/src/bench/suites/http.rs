@@ -1,4 +1,8 @@
 //! The main benchmark and the soak test, whose loads are HTTP requests.
+//!
+//! Each workload lists the *subjects* (systems under test) that it runs on: gryadka with CASPaxos
+//! or Raft, a real etcd, or `Limits`, a no-op HTTP server that gives an upper bound. `PUTS` is the
+//! default load for `wrk`, from which the other loads are derived.
 
 use std::time::Duration;
 
@@ -19,6 +23,7 @@ use crate::bench::workload::{Schedule, Suite, Workload};
 pub const V2: &[Subject] = &[Caspaxos, Raft, CaspaxosOnRedis, EtcdV2];
 const BOTH: &[Subject] = &[Caspaxos, Raft];
 pub const BOTH_AND_ETCD: &[Subject] = &[Caspaxos, Raft, EtcdV2];
+/// The connections per node in `increments`, which is the workload of the Perseus benchmark.
 const PERSEUS_CONNECTIONS: usize = 10;
 /// How often the soak test samples disk use.
 const DISK_INTERVAL: Duration = Duration::from_secs(1);

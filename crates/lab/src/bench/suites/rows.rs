@@ -1,4 +1,7 @@
-//! The workloads that `gryadka-bench rows` selects by name.
+//! The benchmark workloads that `gryadka-bench rows` selects by name. Each is a row in the report.
+//!
+//! A *group* (`grpc`, `v2`, `redis` or `pipeline`) is a set of workloads that share a table and can
+//! be selected together. Each workload lists the *subjects* (systems under test) that it runs on.
 
 use std::num::NonZeroUsize;
 
@@ -62,6 +65,8 @@ pub fn select(
 
 fn groups() -> Vec<Workload> {
     vec![
+        // The last arguments are (connections, calls in flight on each), and the arrivals per
+        // second of an open loop.
         grpc("put", Grpc::Put, Leader, (8, 8), None),
         grpc("put-all-members", Grpc::Put, All, (9, 7), None),
         grpc("put-1000-in-flight", Grpc::Put, Leader, (50, 20), None),
@@ -80,6 +85,7 @@ fn groups() -> Vec<Workload> {
         redis("redis-incr", Command::Incr(Counters::Shared)),
         redis("redis-incr-own-keys", Command::Incr(Counters::PerNode)),
         redis("redis-incr-hot", Command::Incr(Counters::One)),
+        // The last argument is the number of operations in flight.
         pipeline("pipeline-incr", pipeline::Load::Incr, 256),
         pipeline("pipeline-renewal", pipeline::Load::Renewals, 100_000),
         pipeline("pipeline-one-incr", pipeline::Load::Incr, 1),
@@ -97,6 +103,7 @@ fn grpc(
     arrivals: Option<f64>,
 ) -> Workload {
     let workload = Workload::new(name, V3, async move |testbed| {
+        // Create the keys before the measurement.
         let leader = testbed.urls_of(Leader).await;
         http2::drive(&leader, (4, 8), None, &method.keys().calls(), Until::AllSucceeded).await?;
         let (urls, calls) = (testbed.urls_of(nodes).await, method.calls());

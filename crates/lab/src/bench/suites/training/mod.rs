@@ -1,4 +1,5 @@
-//! The workloads from which `bin/optimize` takes its profile.
+//! The *training* for profile-guided optimization: the workloads that `bin/optimize` runs on
+//! instrumented binaries to take its profile.
 //!
 //! The compiler optimizes code for size if the training never reaches it. So a workload belongs in
 //! `workloads` if users wait for it, even if it is rare. Each runs for a fixed time, so that the
@@ -56,7 +57,7 @@ pub fn suite(options: &mut Options) -> Result<Suite> {
     options.subjects = SERVERS.into();
     options.is_isolated = true;
     let setup = Setup { serves_redis: true, ..Setup::default() };
-    // Another setup gets a new cluster, which a restore needs.
+    // This workload keeps the default setup, so it gets a new, empty cluster, as a restore needs.
     let restore = tool("restore-snapshot", &[Raft], "gryadkactl restore ../training-snapshot");
     let workloads = workloads().into_iter().map(|it| Workload { setup, ..it });
     let workloads = workloads.chain([restore, stop(&[Raft])]);
@@ -64,7 +65,7 @@ pub fn suite(options: &mut Options) -> Result<Suite> {
     Ok(Suite { threads, ..Suite::new("training", Schedule::Once, workloads.collect()) })
 }
 
-/// Each server runs those that name it, in this order, on one cluster.
+/// Each server runs the workloads that name it, in this order, on one cluster.
 fn workloads() -> Vec<Workload> {
     let mut all =
         vec![tool("restore", &[Raft, CaspaxosWithTls], "gryadkactl restore ../training-backup")];
@@ -195,7 +196,8 @@ fn v2<T, E: Display>(
     })
 }
 
-/// Repeats a request of the raw API on the first node. It is a read if `value` is empty.
+/// Repeats a request of the raw API (`GET` or `PUT /KEY`) on the first node. It is a read if
+/// `value` is empty.
 fn raw(name: &str, count: usize, key: fn(usize) -> String, value: &'static [u8]) -> Workload {
     Workload::new(name, PLAIN_V2, async move |testbed| {
         let client = awc::Client::builder().timeout(PROGRESS_TIMEOUT).finish();
@@ -244,6 +246,7 @@ fn tool(name: &str, subjects: &'static [Subject], line: &'static str) -> Workloa
     })
 }
 
+/// Stops the nodes cleanly, which makes instrumented binaries write their profile.
 fn stop(subjects: &'static [Subject]) -> Workload {
     Workload::new("stop", subjects, async |testbed| {
         testbed.stop_nodes(0..testbed.urls.len()).await.map(|()| Sample::new())

@@ -1,5 +1,9 @@
-//! The operations that the training's clients repeat: first those of the v3 API, and then those of
-//! the Redis API. An *object* is a key like those of Kubernetes, and `any` returns a random one.
+//! The operations that clients repeat in the *training*: the load from which profile-guided
+//! optimization takes its profile. They only have to reach the server's code paths, so their
+//! results are not checked.
+//!
+//! The operations of etcd's v3 API come first, and then the Redis operations. An *object* is a key
+//! like the ones that Kubernetes stores, and `any` returns a random one.
 
 use bytes::Bytes;
 use client::v3::{Client, Status, prefix_range};
@@ -25,7 +29,8 @@ const RECORD_VISIT: &str = "local visits = cjson.decode(redis.call('get', KEYS[1
     visits[ARGV[1] % (#visits + 1) + 1] = {page = KEYS[1], at = tonumber(ARGV[1]), new = true} \
     return redis.call('set', KEYS[1], cjson.encode(visits))";
 
-/// A random key for the APIs in which a slash has a meaning. `perseus` uses other keys.
+/// A random key without a slash, which the v2 API would take for a directory. The load generator
+/// `perseus` uses other keys.
 pub fn name() -> String {
     format!("item{}", rand::random_range(0..KEYS))
 }
@@ -43,6 +48,7 @@ pub async fn put(client: &Client) -> Result<(), Status> {
 
 /// Lists up to 1,000 objects: only their keys, sorted, or as they were when `key` last changed.
 pub async fn list(client: &Client, key: Bytes) -> Result<(), Status> {
+    // An object's key ends in its number, so dropping three digits selects 1,000 objects.
     let (first, range_end) = prefix_range(&key[..key.len() - 3]);
     let mut range = RangeRequest { key: first, range_end, ..Default::default() };
     match rand::random_range(0..4) {
@@ -83,6 +89,7 @@ pub async fn replay(client: &Client, key: Bytes) -> Result<(), Status> {
 pub fn read_all(any: impl Fn() -> Bytes) -> TxnRequest {
     let mut all = TxnRequest::default();
     for _ in 0..rand::random_range(2..=60) {
+        // Reuse this transaction's test that the key exists, and its read, which is in `failure`.
         let one = put_if(any(), Greater);
         all.compare.extend(one.compare);
         all.success.extend(one.failure);
