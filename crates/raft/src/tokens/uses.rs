@@ -1,4 +1,5 @@
-//! When each login token was last used on any member, so that a token in use is valid on all.
+//! Tracks when each login token of etcd's v3 API was last used on any member. A token expires one
+//! TTL after its last use, and a token in use must stay valid on all members.
 //!
 //! A use must not cost a write, so this table is not replicated. Instead, each member regularly
 //! sends the others the uses that it has served, which then outlive it. A member that has missed
@@ -21,7 +22,8 @@ const MAX_USES: usize = 1 << 17;
 /// The last known use of each token.
 pub struct TokenUses {
     last: Mutex<HashMap<TokenId, Use>>,
-    /// Limits the questions in flight, so that a flood of expired tokens cannot fill the links.
+    /// Limits how many tokens this member asks the others about at a time, so that a flood of
+    /// expired tokens cannot fill the links.
     pub(super) questions: Semaphore,
 }
 
@@ -39,7 +41,8 @@ impl Default for TokenUses {
 }
 
 impl TokenUses {
-    /// Records a use of a token, and returns true, if its last use was within `ttl` or it `is_new`.
+    /// Records a use of a token, and returns true, if its last use was within `ttl` or it `is_new`,
+    /// which means that its login was within `ttl`.
     pub fn renew(
         &self,
         token: TokenId,

@@ -1,4 +1,6 @@
-//! Tracks which replicas have connections open to this one. A closed one hints at a dead peer.
+//! Tracks which replicas (*callers*) have connections open to this one. A process's connections
+//! close when it dies, so `leadership/failover.rs` uses this to suspect a dead leader before the
+//! election timeout.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};

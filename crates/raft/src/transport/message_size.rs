@@ -3,6 +3,8 @@
 //! The transport restarts a timeout whenever the operating system shows that bytes were delivered.
 //! A proxy hides that progress, so a fixed timeout would fail the same large message on each retry.
 //! So a timeout marks the link as slow: messages get smaller, and get more time per byte.
+//!
+//! `is_planted!` guards a deliberate bug that only tests can enable. It is false in production.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -83,6 +85,8 @@ impl MessageSizer {
             return;
         }
         self.timeouts = 0;
+        // A fast response ends the slow period. One that needed over half of a fast link's timeout
+        // extends it.
         if took <= fast_time {
             self.slow_until = None;
         } else if 2 * took > BASE_MESSAGE_TIMEOUT + fast_time && self.slow_until > Some(start) {

@@ -69,6 +69,7 @@ pub struct Network {
     pub snapshot_log: Arc<Throttle>,
     /// For each follower, the last log index covered by the latest snapshot sent to it.
     sent_snapshots: Arc<Mutex<BTreeMap<ReplicaId, u64>>>,
+    /// Decides when clients switch to a member's changed peer URL.
     moves: Arc<Mutex<UrlChanges>>,
 }
 
@@ -123,6 +124,7 @@ impl Network {
         }
     }
 
+    /// Creates the client for one replica and lane.
     fn way(&self, to: ReplicaId, member: &Member, lane: Lane) -> LaneClient {
         let url = Mutex::new(member.peer_url.as_str().into());
         LaneClient { network: self.clone(), to, url, lane, sizing: Mutex::default() }
@@ -200,6 +202,7 @@ impl LaneClient {
             let (prev_log_id, entries) = (Some(prev.log_id), rpc.entries[skipped..].to_vec());
             match Box::pin(self.send_entries(AppendRequest { prev_log_id, entries, ..rpc })).await?
             {
+                // The follower lacks `prev` after all, so send the whole request below.
                 AppendResponse::Conflict => drop(lock(sent_snapshots).remove(&self.to)),
                 response => return Ok(response),
             }

@@ -1,5 +1,8 @@
 //! The `Peers` trait, through which a replica calls the others, and its wrapper `OwnPeers`. A node
 //! implements the trait with actors and HTTP, and the simulator with a seeded network.
+//!
+//! A *lane* is a class of calls with its own link to each replica, so that bulk data cannot delay
+//! heartbeats and votes.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -87,7 +90,8 @@ impl OwnPeers {
     }
 
     /// Whether a quorum has confirmed that this replica's store is not a stale copy (rule 6 in
-    /// `lib.rs`). Until then, only preliminary calls are sent, such as announcing its start.
+    /// `lib.rs`). Until then, only *preliminary* calls are sent, which involve no vote or
+    /// acknowledgement, such as announcing the replica's start.
     pub(crate) fn is_confirmed(&self) -> bool {
         self.is_confirmed.load(Ordering::Relaxed)
     }
@@ -146,7 +150,8 @@ impl OwnPeers {
         Box::pin(async move { unless_removed(reply.await?, &ended) })
     }
 
-    /// Sends a request that travels in an envelope. The caller has checked the feature level.
+    /// Sends a request whose response comes in an *envelope*, the opaque encoding for newer
+    /// messages. The caller has checked that the cluster's feature level allows the request.
     pub(crate) async fn request(
         &self,
         to: ReplicaId,

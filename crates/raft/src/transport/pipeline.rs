@@ -1,5 +1,6 @@
-//! Sends entries to a follower without waiting for its responses to earlier ones (§10.2.2 of the
-//! dissertation).
+//! Sends entries to a follower without waiting for its responses to earlier ones (§10.2.2 of
+//! Ongaro's Raft dissertation). `network.rs` creates a `Pipeline` for each of openraft's
+//! replication streams.
 //!
 //! A nearby follower gets one message at a time, and entries accumulate for the next meanwhile. For
 //! a distant follower, that wait would add as much as one round trip to each write.
@@ -8,6 +9,8 @@
 //! conclude that the follower has lost acknowledged entries. So the stream ends without reporting
 //! the conflict, and openraft starts another after the acknowledged entries. The stream also ends
 //! after a message that was truncated for a slow link.
+//!
+//! `is_planted!` guards a deliberate bug that only tests can enable. It is false in production.
 
 use std::sync::Arc;
 
@@ -107,6 +110,7 @@ impl<'f, F: Follower, S: Stream<Item = Request> + Unpin> Pipeline<'f, F, S> {
     }
 
     async fn next_response(&mut self) -> Option<(Sent, Response)> {
+        // `Thrifty` may delay the message, if a commit does not need this follower.
         if self.in_flight.is_empty() && !self.is_cut_short {
             let request = self.thrifty.next_message(self.to, &mut self.requests).await?;
             self.send(request);

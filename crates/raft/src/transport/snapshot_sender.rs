@@ -1,4 +1,6 @@
-//! Sends a snapshot straight from a view of the state.
+//! Sends a snapshot straight from a *view*: a read-only image of the applied state at one moment.
+//! The leader does this when openraft finds a follower too far behind for entries. A view takes
+//! memory for each key that changes while it exists. Start at `send_snapshot`.
 //!
 //! Several chunks are in flight while their responses are quick. After a failed call, the leader
 //! asks the receiver where to continue. The view keeps obsolete data from being freed, so the
@@ -44,6 +46,7 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY_AFTER: Duration = Duration::from_millis(50);
 /// How often the memory of the view is checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// The error for a view that has taken too much memory.
 const OUTGROWN: &str = "too many keys have changed during the transfer; write less until the \
                         replica has caught up, or raise the memory budget";
 
@@ -164,7 +167,8 @@ impl<'a> Transfer<'a> {
     /// sends from there until a chunk is not accepted. `next` is the next offset to send, once
     /// known.
     async fn send_rest(&mut self) -> Result<Vote, Interruption> {
-        // Before level 4, send one chunk at a time: earlier releases drop a chunk that overtakes.
+        // Below feature level 4, send one chunk at a time: the receiver may run an earlier release,
+        // which drops a chunk that overtakes another.
         let max_window = if self.sender.state.feature_level() >= LEVEL_4 { MAX_WINDOW } else { 1 };
         let window_bytes =
             self.sender.state.disk().shared_account().buffer_bytes(max_window * CHUNK_BYTES);
@@ -186,6 +190,7 @@ impl<'a> Transfer<'a> {
                     return Err(Interruption::Failed("it has lost the earlier pieces".into()));
                 }
                 None => next.insert(taken),
+                // The receiver did not accept this chunk, so the caller asks again where to go on.
                 Some(_) if taken < end => break,
                 Some(next) => next,
             };

@@ -1,9 +1,10 @@
 //! The rules that detect a fork: members that have applied different entries at one index. No I/O
 //! and no clock; [`divergence`](crate::repair::divergence) collects the members' reports.
 //!
-//! Raft assumes that no member forgets. A restore of all members from copies breaks that, and
-//! generations do not distinguish copies that were taken within a second. A majority may then start
-//! without entries that another copy has applied. Four rules cover this:
+//! Raft assumes that no member forgets. A restore of all members from *copies* of their data
+//! directories breaks that. A store's *generation*, a counter that the other members record,
+//! exposes most old copies, but does not distinguish copies that were taken within a second. A
+//! majority may then start without entries that another copy has applied. Four rules cover this:
 //!
 //! 1. **The most complete copy leads if it is there.** For a while after its start, a member
 //!    elects nobody whose log ends before an entry that a peer has applied. In plain Raft such a
@@ -22,6 +23,10 @@
 //! A member that has bootstrapped on an empty directory while all others were down may learn later
 //! that it belonged to a cluster. It then stops permanently, and deletes nothing. A few stray
 //! members must not stop a healthy cluster, so [`is_second_cluster`] demands strong evidence.
+//!
+//! A `Position` is an entry's `(term, index)`. A `Report` is a member's description of its store
+//! and its Raft log. A member *has served* if its log has changed since its process started. A
+//! *nonce* is a store's random ID.
 
 use std::collections::BTreeMap;
 
@@ -55,6 +60,8 @@ pub fn overwrites(entry: Position, applied: Position) -> bool {
 /// Whether two members have applied different entries at one index.
 pub fn contradicts(one: &Report, other: &Report) -> bool {
     let Some((first, second)) = one.applied.zip(other.applied) else { return false };
+    // Take the lower of the two applied entries, and look up the term of its index in the log of
+    // the member that is `ahead`. `term_ends` lists the last entry of each recent term.
     let ((term, index), ahead) = if first < second { (first, other) } else { (second, one) };
     let is_purged = ahead.term_ends.first().is_none_or(|oldest| index < oldest.1);
     let end = ahead.term_ends.iter().find(|end| !is_purged && index <= end.1);
@@ -70,6 +77,7 @@ pub fn may_refute(witness: &Report, other: &Report) -> bool {
 
 /// Whether a quorum contradicts this member (rule 4). `reports` include the member's own.
 pub fn is_forked(me: ReplicaId, member_list: &KnownMembership, reports: &Reports) -> bool {
+    // A member that doubts its own store does not count.
     let objects = |other: &Report| other.doubt.is_none() && contradicts(&reports[&me], other);
     member_list.is_quorum(|id| *id != me && reports.get(id).is_some_and(objects))
 }
@@ -89,6 +97,8 @@ impl FirstElection {
         let agreeing = reports.values().filter(|other| !contradicts(own, other));
         let floor = agreeing.filter_map(|other| other.applied).max();
         let highest = reports.values().map(|other| other.term).fold(own.term, u64::max);
+        // A cold start: this member is not new, a quorum responds, and all responders have just
+        // started.
         let is_cold_start = own.term > 0
             && member_list.is_quorum(|id| reports.contains_key(id))
             && reports.values().all(|other| !other.has_served);

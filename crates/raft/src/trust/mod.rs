@@ -4,6 +4,12 @@
 //! (`history.rs`). `elections.rs` restricts the votes and campaigns of a replica whose store is in
 //! doubt. [`scrubs`] tracks the checks of the store's checksums, on which a leader's permission for
 //! a repair depends (`permits.rs`). The repair itself is in [`crate::repair`].
+//!
+//! A replica has a *doubt* if its store may have lost data, for example because it is new, corrupt
+//! or an older copy. It is then *fenced*: it neither votes nor acknowledges entries. The fence
+//! opens with an *admission*, a log entry by which a leader lets the member return, or with a
+//! *resumption*, in which members return without a leader after all voters have reported their
+//! logs. A *nonce* is a store's random ID, and a `Position` is an entry's `(term, index)`.
 
 mod elections;
 pub mod history;
@@ -70,7 +76,8 @@ impl Trust {
         trust
     }
 
-    /// Whether its cluster has the feature level for repairs and comparisons.
+    /// Whether the cluster's feature level (the version of its formats and messages) allows repairs
+    /// and comparisons of states. The level that is stamped on the store counts too.
     pub(crate) fn has_repair_level(&self) -> bool {
         let stamp = self.core.state.disk().feature_level().unwrap_or_default();
         stamp.max(self.core.state.feature_level()) >= REPAIR_LEVEL
@@ -93,8 +100,9 @@ impl Trust {
 
     /// Applies an event. This is the only way in which the condition changes.
     pub(crate) fn handle(&self, event: Event) {
-        // Below the feature level for repairs, no leader confirms one, so `Copies` acts as `Off`.
-        // `On` stays in effect, because the store may be a copy made before the level was raised.
+        // `Copies` lets only a cluster that was restored from copies resume. Below the feature
+        // level for repairs, no leader confirms a repair, so `Copies` acts as `Off`. `On` stays in
+        // effect, because the store may be a copy made before the level was raised.
         let policy = match self.core.settings.self_repair {
             SelfRepair::Copies if !self.has_repair_level() => SelfRepair::Off,
             policy => policy,
@@ -127,7 +135,8 @@ impl Trust {
         }
     }
 
-    /// Lets the replica participate (rule 6), unless its store has been distrusted meanwhile.
+    /// Lets the replica vote and acknowledge entries, once a quorum has confirmed that its store is
+    /// current (rule 6 in `lib.rs`). Returns false if the store has been distrusted meanwhile.
     pub(crate) fn confirm(&self) -> bool {
         let may_take_part = self.condition().may_take_part();
         self.core.peers.set_confirmed(may_take_part);

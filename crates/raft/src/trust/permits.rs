@@ -1,5 +1,5 @@
-//! Decides which member has the *turn*: the leader's permission to begin a [repair](crate::repair). No I/O
-//! and no clock.
+//! Decides which member has the *turn*: the leader's permission to begin a [repair](crate::repair),
+//! in which a member that may have lost data gets it back from the leader. No I/O and no clock.
 //!
 //! 1. **The member needs it.** The leader asks the member at its registered URL. The process that
 //!    responds there must distrust its own store, and have the nonce that is admitted. So a process
@@ -12,6 +12,11 @@
 //!
 //! A *scrub* checks all checksums of a store. A member that may only lack its last writes (a torn
 //! tail) keeps its store, so only the first rule applies to it.
+//!
+//! A *nonce* is a store's random ID. A member's `Report` has its *doubt*, the reason why it
+//! distrusts its store. The doubt `Emptied` means that a new store replaces a lost one.
+//!
+//! `is_planted!` guards a deliberate bug that only tests can enable. It is false in production.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -90,6 +95,8 @@ impl Scrubs {
         self.has_found_damage
     }
 
+    /// Rule 3: succeeds if the scrub that `member` waits for has recently ended without finding
+    /// corruption. Requests a scrub if there is none, or if its result is too old.
     fn verify_for(&mut self, member: ReplicaId, now: Duration) -> Result<(), Denial> {
         let (ended, ended_at) = self.ended;
         match self.wanted.get(&member) {
@@ -117,6 +124,7 @@ impl RepairPermit {
         scrubs: &mut Scrubs,
     ) -> Result<(), Denial> {
         let report = reports.get(&member).ok_or(Denial::NotAtItsUrl)?;
+        // A member is *leaving* if it still serves, but its scrub suspects corruption.
         let is_leaving = match report.doubt {
             Some(DistrustReason::Torn) => return Ok(()),
             None if !report.is_suspect => return Err(Denial::Intact),
@@ -126,6 +134,8 @@ impl RepairPermit {
         if is_leaving && !member_list.is_quorum(|id| *id != member && serves(id)) {
             return Err(Denial::Needed);
         }
+        // A leaving member waits for every member in doubt. One that is already out waits only for
+        // a new store that has been admitted and is catching up.
         let comes_first = |other: &Report| match is_leaving {
             true => other.doubt.is_some(),
             false => other.doubt == Some(DistrustReason::Emptied) && other.takes_part,

@@ -3,6 +3,11 @@
 //! Raft batches, forwards and orders [`LogCommand`]s, and leaves their meaning to the state
 //! machines. It inspects a command only to decide how to carry it: for example its size, the
 //! feature level it needs, and whether it may use a full disk's reserve (`capacity/cost.rs`).
+//!
+//! *v2* and *v3* are etcd's two APIs, and a *node* is a v2 key or directory. A *feature level* is
+//! the version of the formats that all members understand. A *restore* loads a backup into a
+//! running cluster, and blocks clients' writes meanwhile. The cluster's `RestoreMark` says which
+//! restore is running, if any.
 
 use identity::{FeatureLevel, RestoreMark};
 use kv::tree::Countdown;
@@ -58,6 +63,7 @@ impl LogCommand {
     pub(crate) fn is_admitted(&self, mark: RestoreMark) -> bool {
         match self {
             LogCommand::Restore(run, _) => mark.admits(Some(*run)),
+            // `admits(None)` means that no restore blocks clients.
             _ if mark.admits(None) => true,
             LogCommand::Repair(_) | LogCommand::Receipts(_) => true,
             LogCommand::Submit(_, submission) => submission.is_read(),
@@ -127,7 +133,7 @@ impl LogCommand {
         }
     }
 
-    /// The maximum number of modified indices that the command uses up.
+    /// An upper bound on how far the command advances the v2 modified index.
     pub(crate) fn max_changes(&self) -> u64 {
         match self {
             LogCommand::Load(writes) | LogCommand::Restore(_, RestoreBatch::Nodes(writes)) => {
@@ -157,6 +163,7 @@ impl LogCommand {
     }
 
     /// Whether the command may store a value that it does not carry, and so write beyond its size.
+    /// For example, a TTL refresh stores the key's current value again.
     pub(crate) fn rewrites_value(&self) -> bool {
         let carries_it =
             |write: &Write| write.operation.compare().is_some_and(|it| it.value.is_some());
@@ -194,6 +201,6 @@ pub enum Output {
     Repair(RepairReply),
     /// The empty result of [`LogCommand::Receipts`], which changes nothing.
     Nothing,
-    /// The encoded response to a request that came in an envelope.
+    /// The response to another replica's request, in the opaque encoding of `envelope.rs`.
     Envelope(Envelope),
 }

@@ -1,5 +1,9 @@
-//! The types of the Raft log, and this crate's aliases for openraft's types. The other files have
+//! The types of the Raft log, and this crate's aliases for openraft's types. The submodules have
 //! the values that entries, messages and the store share.
+//!
+//! A *feature level* is the version of the formats that all members understand. It lets a cluster
+//! run mixed releases. *v2* is etcd's older API, which numbers each change with a *modified index*.
+//! A bare § refers to the Raft paper, and "the dissertation" is Ongaro's.
 
 pub mod admission;
 pub mod command;
@@ -24,7 +28,8 @@ use self::reports::Position;
 use crate::feature_levels::{LEARNER_LEVEL, TREE_LEVEL};
 use crate::support::runtime::Runtime;
 
-/// The highest floor for v2 indices. It leaves half of the 2^53 integers that are exact in JSON.
+/// The highest lower bound (*floor*) that may be set for future v2 indices. It leaves half of the
+/// 2^53 integers that are exact in JSON.
 pub const MAX_INDEX_FLOOR: u64 = 1 << 52;
 
 openraft::declare_raft_types!(

@@ -1,4 +1,9 @@
 //! The messages about a store that may have lost data. `repair/mod.rs` explains how they are used.
+//!
+//! A member that distrusts its store stops voting, and collects the others' `Report`s. It then asks
+//! the leader to `Confirm` a repair, and to `Admit` it again. A *nonce* is a store's random ID. A
+//! store's *generation* is a counter that the other members record, to detect an older copy of it.
+//! A *scrub* checks all checksums of a store.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +26,7 @@ pub enum SelfRepair {
     On,
 }
 
-/// Why a member's store cannot be trusted. Variants are stored by position.
+/// Why a member's store cannot be trusted. The encoding depends on the order of the variants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DistrustReason {
     /// The store may lack its last writes, for example because the end of its log was truncated.
@@ -55,7 +60,7 @@ impl DistrustReason {
     }
 }
 
-/// A call about a repair. Variants are stored by position.
+/// A call about a repair. The encoding depends on the order of the variants.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RepairCall {
     /// For any member: requests its `Report`.
@@ -95,6 +100,7 @@ pub enum RepairReply {
 /// The newest membership that a replica knows.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KnownMembership {
+    /// The log entry that established this membership.
     pub(crate) since: Option<Position>,
     /// The voters. There are two sets during a membership change.
     pub(crate) voters: Vec<BTreeSet<ReplicaId>>,
@@ -116,7 +122,9 @@ impl KnownMembership {
 /// A member's description of its store and its log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
+    /// Why the member distrusts its own store, if it does.
     pub(crate) doubt: Option<DistrustReason>,
+    /// Whether a quorum has confirmed the member's store, so that it may acknowledge entries.
     pub(crate) takes_part: bool,
     /// Whether a scrub (a check of all checksums) has found corruption, or may be about to.
     pub(crate) is_suspect: bool,

@@ -1,5 +1,10 @@
 //! Groups the commands that arrive together, so that they share one future, one timer and one
 //! channel. A lone command is a batch of one.
+//!
+//! The receiver of the commands does this before it passes them to the replica. The leader later
+//! combines batches into Raft log entries (`entries.rs`). A *countdown* is a command that expires a
+//! TTL or records its remaining time. A *keep-alive* renews a lease of etcd's v3 API, and a
+//! *renewal* is a keep-alive or a TTL refresh.
 
 use std::time::Duration;
 
@@ -55,8 +60,9 @@ fn is_countdown(command: &LogCommand) -> bool {
     matches!(command, LogCommand::CountDown(_))
 }
 
-/// Whether a command may share a batch. The queue of a TTL's renewal depends on its value, commands
-/// that rewrite a stored value have their own limit, and oversized commands their own entries.
+/// Whether a command may share a batch. Three kinds may not. The leader chooses the queue of a TTL
+/// refresh by the size of its key's value. Commands that rewrite a stored value have their own
+/// limit per entry. A command beyond etcd's default size limits gets an entry of its own.
 fn may_share(command: &LogCommand) -> bool {
     command.is_keep_alive()
         || !command.is_renewal() && !command.rewrites_value() && !command.is_oversized()

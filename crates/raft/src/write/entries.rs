@@ -1,8 +1,13 @@
-//! Groups the queued commands into log entries.
+//! Groups the leader's queued commands into Raft log entries. Start at `append_groups`, which runs
+//! once for each of the leader's two queues.
 //!
 //! Each log entry has a fixed cost, whatever it holds: a row on every replica's disk, its later
 //! removal, and openraft's work on it. So commands that arrive while entries are in flight share
 //! the next entry. A lone command does not wait.
+//!
+//! A *keep-alive* renews a lease of etcd's v3 API. A follower attaches a *write ID* to a write that
+//! it forwards, and may ask the leader to *revoke* the ID, so that it can safely send the write
+//! again.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -126,6 +131,7 @@ async fn next_group(
         Some(held) => held,
         None => queue.recv().await?,
     });
+    // Yield for a few turns of the event loop, so that commands that are about to arrive can join.
     gatherer.gather(|| 1 + queue.len() >= MAX_COMMANDS).await;
     let mut group = Vec::with_capacity(MAX_COMMANDS.min(1 + queue.len()));
     let (mut count, mut bytes, mut rewrites, mut keep_alives, mut is_full) = (0, 0, 0, 0, false);

@@ -2,6 +2,13 @@
 //!
 //! The leader's reply usually has the outcome. Without a reply, it is derived from this replica's
 //! own log, by the rules of [`forwarded_writes`](crate::state_machine::forwarded_writes).
+//!
+//! For that, each write carries a *write ID*, which the leader lists in the entry. The ID is valid
+//! for one term, and the follower can ask the leader to *revoke* it. A write whose ID can no longer
+//! be committed is *lost*, and may be sent again. A *keep-alive* renews a lease; it is harmless to
+//! repeat, so it has no ID. Start at `Forwarder::forward_all`.
+//!
+//! `is_planted!` guards a deliberate bug that only tests can enable. It is false in production.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -102,6 +109,7 @@ impl Forwarder {
         };
         // A keep-alive need not be applied here first, because only linearizable reads see it.
         let is_visible = !commands.iter().all(LogCommand::is_keep_alive);
+        // Write IDs need feature level 5, at which all members understand them.
         let needs_ids =
             self.core.state.feature_level() >= LEVEL_5 && commands.iter().all(LogCommand::needs_id);
         let ids = match needs_ids {
@@ -118,6 +126,7 @@ impl Forwarder {
                 ids.as_ref().map(|it| WriteId { number: it.first.number + offset, ..it.first });
             let is_authenticated = is_authenticated && command.is_unsigned_write();
             match command {
+                // The basic message has no field for an ID or a login check.
                 LogCommand::Submit(key, submission) if id.is_none() && !is_authenticated => {
                     Call::Submit { key, submission, timeout_ms }
                 }
@@ -143,6 +152,7 @@ impl Forwarder {
         {
             Box::pin(self.look_up(leader, *first, &mut attempts, deadline)).await;
         }
+        // Let the caller resend keep-alives whose outcome is unknown.
         for attempt in attempts.iter_mut().filter(|_| !is_visible) {
             if let Ok(Err(RequestError::Unknown(why))) = attempt {
                 *attempt =
@@ -188,6 +198,8 @@ impl Forwarder {
             let writes = self.core.state.forwarded_writes();
             open.iter().all(|offset| writes.is_settled(first, *offset))
         };
+        // Wait for the log to show the outcomes. Meanwhile `settle` asks the leader to revoke the
+        // IDs, which decides them sooner.
         if !is_planted!(ResendsEarly) {
             tokio::select! {
                 biased;

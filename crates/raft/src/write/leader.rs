@@ -3,6 +3,10 @@
 //! `write` checks a command against the feature level and the free space. Renewals of leases and
 //! TTLs have their own queue, so that they do not wait behind other commands. One task per queue
 //! groups the waiting commands, and `append` turns each group into one entry.
+//!
+//! The *feature level* is the version of the formats that all members understand. A replica is
+//! *displaced* if its data directory has been moved or deleted, so that a restart would not find
+//! what it writes.
 
 use std::iter::repeat;
 use std::sync::Arc;
@@ -61,9 +65,10 @@ impl Appender {
 
     /// Holds a forwarded write until openraft takes entries, or until its rejection is due.
     ///
-    /// openraft's lease lasts one election timeout from when an acknowledged message was sent. If the
-    /// round trip is more than half of that, the lease lapses between acknowledgements. A rejected
-    /// write would return a round trip later, and could miss the lease again and again.
+    /// openraft rejects writes without a leader lease, which lasts one election timeout from when
+    /// an acknowledged message was sent. If the round trip is more than half of that, the lease
+    /// lapses between acknowledgements. A rejected write would return a round trip later, and could
+    /// miss the lease again and again.
     pub(crate) async fn await_lease(&self, deadline: Instant) {
         let (lease, round_trip) =
             (self.core.settings.election.max, self.placement.quorum_round_trip());
@@ -108,6 +113,7 @@ impl Appender {
                 return Ok(Err(RequestError::Blocked(too_low.to_string())));
             }
         }
+        // On a full disk, this holds a part of the reserve for deletes and TTL refreshes.
         let _share = match self.capacity.share_for(&command, deadline).await {
             Ok(share) => share,
             Err(rejection) => return Ok(Err(rejection)),
@@ -184,6 +190,8 @@ impl Appender {
             let (appender, began) = (self.clone(), Instant::now());
             async move {
                 let answered = appender.append(group).await;
+                // On a slow disk, the next entry may wait for these clients to write again, so that
+                // they share a sync (`batch_delay.rs`). A count of 0 turns that off.
                 let answered = if lock(&appender.core.log).has_slow_disk() { answered } else { 0 };
                 appender.queues.note_answers(answered, began.elapsed());
             }
@@ -220,6 +228,7 @@ impl Appender {
     /// writes (`Receipts`).
     async fn append(&self, mut group: Vec<WaitingWrite>) -> usize {
         self.thrifty.note_queued(false);
+        // This guard keeps the entry from overlapping with a leadership transfer.
         let _in_flight = self.placement.handover.admit_entry().await;
         // Write IDs need level 5. Below it `term` is `None`, so writes with IDs are rejected.
         let term = (self.core.state.feature_level() >= LEVEL_5).then(|| self.core.term());

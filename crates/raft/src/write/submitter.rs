@@ -1,7 +1,8 @@
 //! Carries clients' commands from the member that received them into a log entry, with retries.
 //!
 //! Each command of a batch keeps its own outcome. It is sent again only if it cannot take effect
-//! any more, or is a keep-alive.
+//! any more, or is a *keep-alive*, which renews a lease and is harmless to repeat. `Appender` is
+//! the write path if this replica leads, and `Forwarder` if another does. Start at `execute_all`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -67,7 +68,8 @@ impl Submitter {
         is_withdrawn: &'a dyn Fn(usize) -> bool,
     ) -> LocalBoxFuture<'a, Vec<Executed>> {
         Box::pin(async move {
-            // A displaced replica passes commands on only if the others can commit them.
+            // A replica is *displaced* if its data directory has been moved or deleted. Except for
+            // renewals, it then passes commands on only if a quorum of the others can commit them.
             let are_renewals = commands.iter().all(LogCommand::is_renewal);
             if self.capacity.is_displaced_for(&commands)
                 && !are_renewals
@@ -94,10 +96,12 @@ impl Submitter {
         is_withdrawn: &dyn Fn(usize) -> bool,
     ) -> Vec<Executed> {
         let is_authenticated = self.core.state.is_auth_enabled();
+        // A replica serves no client until a quorum has confirmed that its store is current.
         let must_wait = !self.core.takes_part();
         if let Err(rejection) = self.core.wait_until_confirmed(deadline).await {
             return vec![Err(rejection); commands.len()];
         }
+        // Reject writes if this member forms a cluster of one but is configured as one of several.
         if let Err(rejection) = check_not_alone(&self.core, commands) {
             return vec![Err(rejection); commands.len()];
         }
@@ -167,6 +171,7 @@ impl Submitter {
     }
 
     /// Waits until this replica has applied the revisions of v3 results. A timeout is not an error.
+    /// It does not wait for an entry that this replica rejects for lack of space.
     async fn await_revisions(
         &self,
         commands: &[LogCommand],

@@ -1,4 +1,6 @@
-//! Reads the contents of a stopped replica, as if its whole Raft log were committed.
+//! Reads the contents of a stopped replica, as if its whole Raft log were committed. Offline
+//! commands such as `gryadka-etcd snapshot save` use it. *v2* and *v3* are etcd's two APIs, and
+//! *raw* is this server's own key-value API.
 //!
 //! The replica does not know which of its unapplied entries were acknowledged. They are applied in
 //! memory only, so the replica can still rejoin its cluster afterwards.
@@ -117,6 +119,7 @@ impl Rows for Overlay {
 
     fn keys(&self, from: &[u8], to: &[u8], limit: usize) -> Vec<Vec<u8>> {
         let newer = || self.newer.range(from.to_vec()..).take_while(|(row, _)| row[..] < *to);
+        // Fetch extra stored rows, to make up for those that the overlay removes.
         let removed = newer().filter(|(_, value)| value.is_none()).count();
         let mut rows = self.stored.keys(from, to, limit.saturating_add(removed));
         rows.retain(|row| !self.newer.contains_key(row));

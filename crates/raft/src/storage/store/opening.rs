@@ -4,6 +4,11 @@
 //! A *fact* is a named value of metadata, such as the vote. The *nonce* is a random number that
 //! identifies the store, and its *generation* is a counter by which the other members detect an
 //! outdated copy of it. A *sweep* deletes the keys below a deleted v2 directory.
+//!
+//! The applied state is stored as rows under a *state number*, which changes when a snapshot
+//! replaces the state. *v2* and *v3* are the keyspaces of etcd's two APIs.
+//!
+//! `is_planted!` guards a deliberate bug that only tests can enable. It is false in production.
 
 use std::sync::{Arc, Mutex};
 
@@ -92,6 +97,7 @@ impl Store {
         finish_sweep(&disk, state_number, &mut Cache::new(0))?;
         let resident = CachedRows::load(&disk, state_number)?;
         let state = State::new(disk.clone(), summary.clone()).with_clock(clock);
+        // Restart the timer of each v2 TTL (a *lease* here) from its stored remaining time.
         let leases = resident.leases().map(|(kind, key, mut lease)| {
             if is_planted!(RestartEndsTtls) {
                 lease.remaining_ms = 0;

@@ -1,4 +1,9 @@
-//! Disaster recovery: creates a new cluster from the store of one replica.
+//! Disaster recovery: creates a new cluster from the store of one replica. The operator runs it on
+//! a stopped node, after a majority of the members is permanently lost.
+//!
+//! It appends entries to the Raft log that make this replica the only member, and that raise the
+//! counters which clients see: the modified index of etcd's v2 API, and the v3 revision. The lost
+//! members may have handed out higher numbers than this replica knows of.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -45,10 +50,12 @@ impl Store {
         let last_term = last.map_or(0, |last| **last.committed_leader_id());
         let term = vote.map_or(0, |vote| vote.leader_id().term).max(last_term);
         let index = last.map_or(0, |last| last.index + 1);
+        // Like any new cluster, this one gets the newest feature level (the version of its
+        // formats).
         let raises = [Raise::FeatureLevel(FeatureLevel::NEWEST), Raise::IndexFloor(index_floor)];
         let raises = raises.map(|raise| Payload::Normal(Request::Raise(raise)));
-        // A skip is relative, so it adds to an earlier recovery's that is not applied yet. That only
-        // skips more.
+        // `Skip` is relative, so it adds to the skip of an earlier recovery that is not applied
+        // yet. That is harmless: it only skips more revisions.
         let skip = revision_floor.map(|floor| {
             let commands = [mvcc::Command::Floor(floor), mvcc::Command::Skip(skip)];
             let proposals = commands.iter().filter_map(|it| mvcc::Proposal::new(it).ok());
@@ -62,7 +69,9 @@ impl Store {
             self.put_entry(&mut writes, &Entry { log_id, payload })?;
         }
         put_fact(&mut writes, fact::CLUSTER, &ClusterRecord { cluster, founders: BTreeMap::new() });
+        // Forget that the store may have lost data: no member is left that could repair it.
         writes.remove(storage::Space::Meta, fact::DOUBT);
+        // If the state is ahead of the log, record the entries in between as purged.
         if let Some(last) = last.filter(|_| last > written) {
             put_fact(&mut writes, fact::PURGED, &Formatted(&last));
         }
@@ -81,7 +90,7 @@ impl Store {
         Ok(members)
     }
 
-    /// An upper bound on the highest modified index once the whole log is applied.
+    /// An upper bound on the highest v2 modified index once the whole log is applied.
     pub fn highest_index(&self) -> Result<u64, StoreError> {
         let mut highest = self.state.summary().applied.changes;
         self.for_each_unapplied(|entry| match entry.payload {

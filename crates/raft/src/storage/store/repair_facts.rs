@@ -4,6 +4,8 @@
 //! and entries. A store is *torn* if it may lack its last writes, as after a power cut. An
 //! *admission* is the Raft log entry with which a leader lets a new store replace a lost one. A
 //! store's *generation* is a counter that the other members record, to detect a stale copy.
+//!
+//! `is_planted!` guards a deliberate bug that only tests can enable. It is false in production.
 
 use identity::generation::Generation;
 use identity::{ClusterId, is_planted};
@@ -26,6 +28,7 @@ pub fn first_condition(
     first_last: Option<Position>,
 ) -> Result<InitialCondition, StoreError> {
     let admission: Option<Position> = read_fact(&disk.view(), fact::ADMISSION)?;
+    // Unless self-repair is `On`, a torn store is trusted: the operator accepts that risk.
     let heeds_tails = settings.self_repair == SelfRepair::On && !is_planted!(TrustsTornTail);
     let stored: Option<StoredDistrustReason> = read_fact(&disk.view(), fact::DOUBT)?;
     let is_torn = disk.log().was_torn() && disk.feature_level()? >= REPAIR_LEVEL;
@@ -42,6 +45,8 @@ pub fn first_condition(
     if next.is_some() != stored.is_some() {
         write_doubt(disk, next, None, None)?;
     }
+    // `settings.doubt` is what the process found at startup. It applies only to a store that has no
+    // cluster yet.
     let doubt =
         next.map(StoredDistrustReason::doubt).or(settings.doubt.filter(|_| cluster.is_none()));
     if heeds_tails {
@@ -58,7 +63,8 @@ pub fn first_condition(
     Ok(InitialCondition { condition, last: first_last, admission })
 }
 
-/// Durably records that the store's cluster, `second`, duplicates `first` and must not serve.
+/// Durably records that the store must not serve, because it bootstrapped the cluster `second` by
+/// mistake while the real cluster, `first`, already existed.
 pub fn write_superseded(
     disk: &Disk,
     second: ClusterId,

@@ -15,6 +15,7 @@ use crate::state_machine::v3_rows::{Current, add_rows};
 use crate::storage::log::{CHUNK_BYTES, ClusterRecord};
 use crate::types::{LogId, Member, membership_of};
 
+/// The number under which the disk keeps a new store's applied state.
 const STATE: u32 = 0;
 
 /// Fills a disk that no replica has opened yet.
@@ -58,8 +59,9 @@ impl StoreBuilder {
         self.flush(Durability::Now)
     }
 
-    /// Makes the rows the first state of a cluster with these members. Call
-    /// [`StoreBuilder::belong`] next. All members that do this must have the same rows.
+    /// Makes the rows the first state of a cluster with these members. `retired` has the IDs of
+    /// removed members. Call [`StoreBuilder::belong`] next. All members that do this must have the
+    /// same rows.
     ///
     /// # Panics
     ///
@@ -80,7 +82,8 @@ impl StoreBuilder {
         self.sync()
     }
 
-    /// Durably sets the cluster and the nonce of an initial member's store, seeded or empty.
+    /// Durably sets the cluster and the nonce (the store's random ID) of an initial member's store,
+    /// seeded or empty.
     pub fn belong(disk: &Disk, cluster: ClusterId, nonce: Nonce) -> Result<(), StoreError> {
         let mut writes = Writes::default();
         put_fact(&mut writes, fact::NONCE, &nonce);
@@ -95,6 +98,7 @@ impl StoreBuilder {
 
     /// If release 0.3.0 converted the store: the digest of etcd's data, and its last log index.
     pub fn converted_from(disk: &Disk) -> Result<Option<(u64, u64)>, StoreError> {
+        // The layout of the record in that release. Only two of its numbers are needed.
         type Origin = ([u64; 5], [bool; 2], [BTreeMap<u64, u64>; 2]);
         let origin: Option<Origin> = read_fact(&disk.view(), fact::ORIGIN)?;
         Ok(origin.map(|([_, data, _, _, last], ..)| (data, last)))

@@ -1,4 +1,6 @@
-//! Makes staged writes durable, and then responds to their jobs in order (group commit).
+//! Makes staged writes durable, and then responds to their jobs in order (group commit). A *job* is
+//! a request to the storage thread, such as appending Raft log entries. That thread *stages* a
+//! job's writes by passing them to the disk without a sync.
 //!
 //! On a slow disk it runs on a thread of its own. Committed entries are then applied during the
 //! sync of later ones, instead of after it.
@@ -26,6 +28,7 @@ pub(super) struct Staged {
     pub first_appended: Option<u64>,
     pub last_appended: Option<u64>,
     pub purged: Option<u64>,
+    /// The callbacks that respond to the jobs, in order.
     pub answers: Vec<Box<dyn FnOnce() + Send>>,
 }
 
@@ -62,6 +65,7 @@ impl Syncer {
     /// delays the sync, so it pays only if the disk is slow and there may be other work meanwhile.
     pub(super) fn should_overlap(&self, applied: Option<u64>) -> bool {
         let first_appended = lock(&self.waiting).as_ref().and_then(|it| it.1.first_appended);
+        // If all earlier entries are applied, there is nothing to apply during this sync.
         let is_only_work = first_appended.is_some() && first_appended == applied.map(|it| it + 1);
         let log = lock(&self.log);
         log.has_slow_disk() && (!is_only_work || log.sync_times.median() >= Some(VERY_SLOW_SYNC))
@@ -78,6 +82,7 @@ impl Syncer {
         }
         if let Some(last) = staged.last_appended {
             let (mut log, now) = (lock(&self.log), Instant::now());
+            // `tail` caches the newest entries in memory. Durable ones may be evicted.
             log.tail.trim(last, self.disk.shared_account().cache_bytes(LogTail::MAX_BYTES));
             log.sync_times.push(now - since);
             log.synced_at = Some(now);

@@ -13,6 +13,11 @@
 //! The leader never relies on a follower that is resting, late or behind. If the one that it relies
 //! on stalls, another takes over within twice [`MAX_DELAY`]. Only [`Thrifty::next_message`], which
 //! drops some messages, bears on safety.
+//!
+//! The leader's network code asks `next_message` and `delay_heartbeat` before it sends, and reports
+//! events through the `note_` methods.
+//!
+//! `is_planted!` guards a deliberate bug that only tests can enable. It is false in production.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -47,6 +52,7 @@ pub struct Thrifty {
     own: ReplicaId,
     rest: Duration,
     members: Box<dyn Fn() -> Arc<Members> + Send + Sync>,
+    /// Returns since when the leader's oldest pending write has waited for its own disk.
     disk_waits_since: Box<dyn Fn() -> Option<Instant> + Send + Sync>,
     followers: Mutex<BTreeMap<ReplicaId, Follower>>,
     has_queued_commands: AtomicBool,
@@ -173,6 +179,7 @@ impl Thrifty {
         replaces: impl Fn(&Follower, &Follower) -> bool,
     ) -> bool {
         let members = (self.members)();
+        // During a membership change there are two sets of voters, and no follower is spare.
         let [voters] = &members.membership.membership().get_joint_config()[..] else {
             return false;
         };
