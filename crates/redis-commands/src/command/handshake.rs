@@ -1,4 +1,6 @@
-//! The commands with which clients set up a connection and find a server.
+//! The Redis commands with which clients set up a connection (`HELLO`, `AUTH`, `CLIENT`) and find a
+//! server (`SENTINEL`). A node answers Sentinel's queries itself. The connection's `Session` calls
+//! these parsers.
 
 use bytes::Bytes;
 
@@ -96,6 +98,7 @@ impl Hello {
     }
 }
 
+/// The settings of one connection that `HELLO` and `CLIENT` read and change.
 pub(crate) struct Client {
     id: i64,
     pub protocol: Protocol,
@@ -108,6 +111,7 @@ impl Client {
         Client { id: id as i64, protocol: Protocol::default(), name: Bytes::new() }
     }
 
+    /// Applies the settings of a `HELLO`, and returns its reply.
     pub(crate) fn greet(&mut self, hello: Hello) -> Reply {
         self.protocol = hello.protocol.unwrap_or(self.protocol);
         if let Some(name) = hello.name {

@@ -1,4 +1,8 @@
 //! Redis's commands on a single key: the effect of each on the key, and its reply.
+//!
+//! `syntax.rs` parses a `Command`, and `Command::apply` runs it on a `Draft`, a working copy of the
+//! key that is committed later. The other methods classify a command before it runs, for
+//! permissions, flow control and ordering.
 
 pub mod glob;
 pub(crate) mod handshake;
@@ -13,8 +17,8 @@ use crate::protocol::reply::Reply;
 
 /// A validated command.
 ///
-/// Its effect may depend on whether the key has a TTL, but not on the remaining time: the proposer
-/// evaluates it without knowing that.
+/// Its effect may depend on whether the key has a TTL, but not on the remaining time: the CASPaxos
+/// proposer evaluates it without knowing that.
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) enum Command {
     /// A fixed reply that needs no key, such as for `PING` or an error that a transaction defers.
@@ -29,6 +33,7 @@ pub(crate) enum Command {
     MGet(usize),
     Exists(usize),
     Ttl {
+        /// The unit of the reply: 1000 for `TTL`, and 1 for `PTTL`.
         unit_ms: u64,
     },
     Set {
@@ -40,6 +45,7 @@ pub(crate) enum Command {
     },
     GetDel,
     Del,
+    /// `INCR`, `DECR`, `INCRBY` or `DECRBY`, with the signed step.
     Add(i64),
     Expire {
         expiry: Expiry,
@@ -49,6 +55,7 @@ pub(crate) enum Command {
     Persist,
 }
 
+/// What a variant of `SET` returns: `OK` or null, 1 or 0 (as `SETNX` does), or the previous value.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub(crate) enum SetReply {
     Status,
@@ -205,6 +212,7 @@ impl Command {
     }
 }
 
+/// The bytes that `GETRANGE` returns. Both offsets are inclusive.
 fn range(value: Bytes, first: i64, last: i64) -> Bytes {
     let length = value.len() as i64;
     let offset = |at: i64| if at < 0 { (length + at).max(0) } else { at };

@@ -233,6 +233,7 @@ pub(crate) fn integer(word: &[u8]) -> Result<i64, Rejection> {
     parse_integer(word).ok_or_else(|| Rejection::Argument(not_an_integer()))
 }
 
+/// Builds a `SET`. With `if_exists`, the key must exist (`XX`, true) or must not (`NX`, false).
 fn set(
     value: &Bytes,
     if_exists: Option<bool>,
@@ -246,6 +247,7 @@ fn set(
     Ok(Command::Set { value: value.clone(), if_exists, expiry, returns })
 }
 
+/// Parses `MSET` or `MSETNX`. All pairs must name the same key, and the last value wins.
 fn set_pairs(
     name: &'static str,
     pairs: &[Bytes],
@@ -364,6 +366,8 @@ fn positive_expiry(name: &str, time: &[u8], unit: Unit) -> Result<Expiry, Reject
     }
 }
 
+/// Parses an expiry. `Missed` is a deadline that has only recently passed (see `MAX_LATENESS_MS`).
+/// Like `PAST` it deletes the key, but it does not count as an intended deletion.
 fn expiry(name: &str, time: &[u8], unit: Unit) -> Result<Expiry, Rejection> {
     let ms = integer(time)?.checked_mul(unit.ms).ok_or_else(|| invalid_ttl(name))?;
     let left_ms = unit.now.map_or(ms, |now| ms.saturating_sub(now.unix_ms).min(MAX_TTL_MS));

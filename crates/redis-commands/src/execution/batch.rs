@@ -6,8 +6,14 @@
 //! which request stored a value without a TTL, the value's *origin* (`origin.rs`).
 //!
 //! Start at `change_at`, which the proposer calls, and then read `evaluate_with`. Each request runs
-//! on a `Draft` of the key (`run.rs`), and its `Verdict` says whether the effect is kept. A
-//! *withdrawn* request has none.
+//! on a `Draft`, a working copy of the key. Its `Verdict` then says whether the effect is kept, or
+//! the request is *withdrawn* (canceled without effect).
+//!
+//! A *group* is one request that joins a connection's consecutive commands on the key. A request
+//! with `is_attempt` runs ahead of its turn, and counts only if it just lengthens the TTL. A
+//! state's `index` is the number of the write that produced it.
+//!
+//! `is_planted!` guards a deliberate bug that only tests can enable. It is false in production.
 
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
@@ -112,7 +118,8 @@ impl Batch {
         let mut trials = self.trials();
         let known = trials.iter().position(|it| is_same(&it.state, &state));
         let position = known.unwrap_or_else(|| {
-            // If the countdown began before the first trial, keep the TTL that this trial saw.
+            // If the key's countdown is still the one that the first trial saw, use that trial's
+            // TTL.
             if let Some(first) = trials.first().filter(|it| started <= it.state.index) {
                 state.ttl_ms = state.ttl_ms.map(|full| first.state.ttl_ms.unwrap_or(full));
             }
@@ -149,6 +156,7 @@ impl Batch {
                 let as_before = |position, effect| match replies.get(position) {
                     None => Verdict::Wait,
                     Some(reply) if *reply == WITHDRAWN => Verdict::Withdraw,
+                    // Of this group, only the part that sets the first TTL has run.
                     Some(Reply::Array(each))
                         if each.last() == Some(&WITHDRAWN)
                             && !matches!(effect, Effect::AddsTtl | Effect::AddsTtlToNewer) =>
@@ -276,6 +284,8 @@ impl Batch {
             let adds_ttl = request.first_ttl_effect(draft.origin);
             let effect = match draft.effect_of(&changed) {
                 Effect::AddsTtl => adds_ttl,
+                // A queued attempt has memory only for a small reply. Any effect other than
+                // `Lengthens` withdraws the attempt, so the request runs in its turn.
                 Effect::Lengthens { .. }
                     if request.is_attempt && reply.size_bytes() > MAX_RENEWAL_REPLY_BYTES =>
                 {

@@ -1,4 +1,6 @@
-//! Commits a batch so that each request takes effect at most once.
+//! Commits a *batch*, the Redis requests that wait for one key, so that each request takes effect
+//! at most once. The key is a CASPaxos *register*. A *change function* maps its current state to
+//! the next within one consensus round.
 //!
 //! A batch without scripts is a change function, which the proposer applies to the current value.
 //! A batch with scripts is first evaluated on a copy. If it stores a value, it also runs as a
@@ -7,8 +9,9 @@
 //! at an instant within a register operation that began after they all arrived, which makes them
 //! linearizable.
 //!
-//! A batch in which a renewal is tried ahead of its turn commits like one with scripts. A change
-//! function sees only the TTL as it was set, and could not tell whether a new one is longer.
+//! A *renewal* only lengthens a TTL, and may be tried ahead of its connection's earlier commands. A
+//! batch with such a request commits like one with scripts. A change function sees only the TTL as
+//! it was set, and could not tell whether a new one is longer.
 
 use kv::RequestError;
 
@@ -52,7 +55,7 @@ pub trait Register {
     /// Whether the batch's deadline has passed.
     fn is_overdue(&self) -> bool;
 
-    /// Whether [`Register::change`] applies [`Batch::change_at`] instead, and so accepts scripts.
+    /// Whether [`Register::change`] accepts a batch with scripts. Otherwise `swap` commits those.
     fn changes_with_scripts(&self) -> bool {
         false
     }
@@ -129,6 +132,7 @@ async fn commit_together(
         return Ok(Committed { replies, state });
     }
 
+    // Whether `state` was read after the requests arrived, so that replies may rely on it.
     let mut is_current = guess.is_none();
     let mut state = match guess {
         Some(guess) => guess,
@@ -150,6 +154,7 @@ async fn commit_together(
                         batch.on_committed(&before, &state);
                         return Ok(Committed { replies, state });
                     }
+                    // The scripts have no result for `before`. Retry only if nothing was written.
                     None if before.index != state.index => {
                         return Err(all(RequestError::Unknown(
                             "the script's reply was lost".into(),

@@ -1,4 +1,9 @@
 //! The copy of a key that commands work on, and the one write that stores their changes.
+//!
+//! A batch of Redis requests starts a `Draft` from the key's stored `State`, runs on it, and turns
+//! it into one `Write`. Keys often serve as locks, so `Draft::effect_of` classifies each request's
+//! change as an `Effect`. The connection's rules (`pipeline/rules.rs`) use that to cancel a late
+//! request, which could release another client's lock.
 
 use std::time::Duration;
 
@@ -78,6 +83,7 @@ impl Expiry {
     }
 
     /// Whether this is an absolute deadline that arrived before the node knew the current time.
+    /// Such a node uses 0 as the time, so the time left equals the deadline.
     fn is_at_unknown_distance(self) -> bool {
         matches!(self, Expiry::At { unix_ms, left_ms } if left_ms == unix_ms)
     }
@@ -193,6 +199,7 @@ impl Draft {
         }
     }
 
+    /// Stores the result of an increment. The key keeps its TTL.
     pub(crate) fn set_count(&mut self, count: i64) {
         self.value = Some(count.to_string().into());
         self.origin = self.origin.or(self.writer).map(|it| Origin { is_counter: true, ..it });
@@ -233,6 +240,7 @@ impl Draft {
     /// Classifies the change from this draft to `next`.
     pub(crate) fn effect_of(&self, next: &Draft) -> Effect {
         let is_kept = next.replacements == self.replacements;
+        // A deadline that passed in transit deletes the key, but was meant to give it a TTL.
         let has_only_expired =
             next.has_expired && next.value.is_none() && next.deletions == self.deletions + 1;
         match (self.ttl_ms(), next.ttl_ms()) {
@@ -243,6 +251,7 @@ impl Draft {
             (None, Some(_)) if is_kept => Effect::AddsTtl,
             (None, Some(_)) => Effect::Shortens,
             (Some(before), Some(after)) if after < before => Effect::Shortens,
+            // The new deadline cannot be compared with the time left, so assume the worst.
             (Some(_), Some(_))
                 if next.expiry != self.expiry && next.expiry.is_at_unknown_distance() =>
             {

@@ -1,9 +1,10 @@
 //! Tracks which request stored each value without a TTL: the value's *origin*. A delayed `EXPIRE`
 //! uses it to tell whether the value is older than the command, or may be another client's.
 //!
-//! A register does not name its writer. So a node remembers the indices of its own latest writes,
-//! for all connections together, because clients reconnect and use pools. A write through another
-//! node or API changes the index, even if it stores equal bytes, and the origin is then unknown.
+//! The stored state of a key does not name its writer, but has an *index* that grows with each
+//! write. So a node remembers the indices of its own latest writes, for all connections together,
+//! because clients reconnect and use pools. A write through another node or API changes the index,
+//! even if it stores equal bytes, and the origin is then unknown.
 //!
 //! In two cases the value itself is taken to identify its origin, or the key would never get its
 //! TTL: a counter that has only grown since this node wrote it, and a value that equals what a
@@ -62,6 +63,8 @@ impl Entry {
         Entry { index, origin, count, unconfirmed: None }
     }
 
+    /// Whether the key's current `index` and `value` stem from this entry's write. After later
+    /// writes, they do only for a counter that has grown by at least 1 for each step of the index.
     fn explains(&self, index: u64, value: &[u8]) -> bool {
         let growth = || u64::try_from(count_of(value)?.checked_sub(self.count?)?).ok();
         match index.checked_sub(self.index) {

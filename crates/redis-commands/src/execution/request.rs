@@ -1,4 +1,11 @@
 //! The unit of atomic execution: a command, a script, a transaction, or a group of them on one key.
+//!
+//! A connection's `Session` builds a `Request`, its pipeline joins consecutive ones into a *group*,
+//! and a `Batch` evaluates it. Most methods here classify a request before it runs. A *renewal* is
+//! a request that only lengthens its key's TTL. It may be tried ahead of the connection's earlier
+//! commands, so that a lock does not expire behind them.
+//!
+//! `is_planted!` guards a deliberate bug that only tests can enable. It is false in production.
 
 use std::fmt;
 use std::sync::Arc;
@@ -45,6 +52,7 @@ pub(crate) struct Eval {
     pub database: u8,
     /// The time of arrival, fixed so that every evaluation converts deadlines the same way.
     pub now: Time,
+    /// Reports to the connection that the script needed a feature that this server lacks.
     pub unmet_need: UnmetNeed,
 }
 
@@ -128,8 +136,9 @@ impl Request {
         self.observer.get_or_insert_default().clone()
     }
 
-    /// The effect of giving a key its first TTL: `AddsTtl` if this request is known to follow
-    /// `value`, the origin of the stored value, and otherwise `AddsTtlToNewer`.
+    /// The effect of giving a key its first TTL. `value` names the request that stored the key's
+    /// value. The effect is `AddsTtl` if this request is known to be later, and otherwise
+    /// `AddsTtlToNewer`, since the value may be another client's lock.
     pub(crate) fn first_ttl_effect(&self, value: Option<Origin>) -> Effect {
         match self.sender.as_ref().is_none_or(|sender| sender.follows(value)) {
             true => Effect::AddsTtl,

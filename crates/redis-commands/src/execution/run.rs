@@ -2,6 +2,8 @@
 //! transaction, and a *group* is several that one connection has sent in a row for the same key. An
 //! *attempt* is a request that runs ahead of its turn, and counts only if it is a *renewal*, which
 //! does nothing but lengthen a TTL.
+//!
+//! `is_planted!` guards a deliberate bug that only tests can enable. It is false in production.
 
 use bytes::Bytes;
 use identity::is_planted;
@@ -19,11 +21,13 @@ pub const WITHDRAWN: Reply = Reply::Error(Bytes::from_static(
     b"TRYAGAIN the command was not applied, because it waited too long or its client had gone",
 ));
 
-/// The error for a script that needs more than [`Budget::QUICK`](crate::Budget::QUICK).
+/// The error for a script that needs more than [`Budget::QUICK`](crate::Budget::QUICK), the limits
+/// for running on an event loop. The caller runs it again on a thread for long scripts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct TooLong;
 
-/// The leading requests of a group that together only give the key its first TTL.
+/// The leading requests of a group that together only give the key its first TTL. They may take
+/// effect even if the rest of the group is withdrawn, since the key would otherwise never expire.
 pub(super) struct FirstTtl {
     pub requests: usize,
     pub draft_after: Draft,
@@ -62,6 +66,7 @@ pub(super) fn run_member(
     let watched = request.watched.filter(|_| !is_planted!(IgnoresWatch));
     let writes = draft.writes;
     let reply = match lua.filter(|_| request.runs_lua()) {
+        // The key has changed since `WATCH`, so the transaction does not run.
         _ if watched.is_some_and(|version| !draft.is_at(version)) => Ok(Reply::NullArray),
         None => run(request, draft, None),
         Some(lua) if request.size_bytes > lua.budget().request_bytes => Err(TooLong),

@@ -230,6 +230,7 @@ impl<Tag> Pipeline<Tag> {
         if !self.node.is_key_order {
             return !self.has_started() && !self.queue.awaits_attempt();
         }
+        // A group without a key, such as `SCRIPT LOAD`, must end before the next one starts.
         let runs_alone = |last: &Started<Tag>| last.key.is_none() && last.ended.is_none();
         self.started
             .back()
@@ -257,12 +258,14 @@ impl<Tag> Pipeline<Tag> {
             ended: None,
         });
         let group = self.started.back_mut().expect("it was just added");
+        // A group with only ready replies has nothing to run.
         let Some(mut request) = request else {
             group.ended = Some(Ok(Reply::Null).into());
             return None;
         };
         group.key = request.key().filter(|_| self.node.is_key_order).cloned();
         group.may_write = request.key().is_some() && !request.is_read_only();
+        // The group has already run ahead of its turn, as a renewal.
         if let Some(Passed { ended, took }) = passed {
             group.began = began.saturating_sub(took);
             self.on_ended(number, ended);
@@ -310,6 +313,7 @@ impl<Tag> Pipeline<Tag> {
 
     /// Returns the next action for the oldest group, if that group has ended.
     pub fn next_output(&mut self) -> Option<Output<Tag>> {
+        // A missing result means that the reply was dropped for lack of memory.
         if self.started.front()?.ended.as_ref()?.result.is_none()
             && let Some(read) = self.repeat_first()
         {

@@ -3,6 +3,11 @@
 //! A client sends the writes that a lock protects before it deletes the lock's key, so the deletion
 //! must not overtake them. Whether a script deletes is known only after evaluation, so a deletion
 //! waits in its key's queue. It waits only for earlier requests, which rules out a deadlock.
+//!
+//! This applies to Redis connections with the setting `redis_order` at `key`. Each write gets a
+//! `Turn` when it starts, and whoever commits the write calls `Turn::wait` and `Turn::end`.
+//! `WriteOrder` also remembers the latest write with an unknown outcome, which may yet take effect.
+//! `rules.rs` cancels releases of locks after such a write.
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;

@@ -1,4 +1,7 @@
-//! Decides whether a pipelined write runs, waits or is *withdrawn* (canceled without effect).
+//! Decides whether a pipelined Redis write runs, waits or is *withdrawn* (canceled without effect).
+//! `Rules::govern` attaches the decision to a write as a callback, which gets the write's `Effect`
+//! on its key once that is known. Writes are identified by their sequence numbers on the
+//! connection.
 //!
 //! Many libraries release a lock with a plain `DEL`, which frees the next holder's lock if it runs
 //! late. Others take a lock or count a request with one command, and set the TTL with a second. The
@@ -19,6 +22,8 @@
 //!
 //! A write that is tried ahead of its turn (`queue.rs`) has one rule instead: it runs only if it is
 //! not stale, and its only effect is to lengthen its key's TTL.
+//!
+//! `is_planted!` guards a deliberate bug that only tests can enable. It is false in production.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -64,7 +69,8 @@ struct Write {
 }
 
 impl Write {
-    /// The effect as of now. A deadline comes nearer while its command waits.
+    /// The effect as of now. An absolute deadline comes nearer while its command waits, so it may
+    /// no longer lengthen the TTL.
     fn current(&self, effect: Effect) -> Effect {
         let waited = || self.shared.node.clock.now().saturating_sub(self.arrived_at);
         match effect {
@@ -81,6 +87,7 @@ impl Write {
         }
     }
 
+    /// Applies the five rules above, in order.
     fn verdict(&self, effect: Effect) -> Verdict {
         let effect = self.current(effect);
         if effect == Effect::AddsTtl && !is_planted!(DropsFirstTtl) {
@@ -95,6 +102,7 @@ impl Write {
         if self.shared.has_client_gone.load(Relaxed) {
             return Verdict::Withdraw;
         }
+        // This is a first TTL on a value of unknown age, to which only rules 2 and 3 apply.
         if effect == Effect::AddsTtlToNewer {
             return Verdict::Run;
         }
@@ -247,6 +255,8 @@ impl Rules {
         }
     }
 
+    /// Makes the waiting input stale (rule 2) if a command has failed after at least half of its
+    /// timeout.
     pub(crate) fn on_reply(&mut self, result: &Result<Reply, RequestError>, took: Duration) {
         let has_failed = result.as_ref().map_or(true, |reply| *reply == WITHDRAWN);
         if has_failed && took >= self.shared.node.clock.timeout_for(0) / 2 {

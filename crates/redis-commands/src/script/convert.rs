@@ -1,4 +1,6 @@
-//! Converts between Lua's values and Redis's, by Redis's rules.
+//! Converts between Lua's values and Redis's, by Redis's rules: the arguments and results of a
+//! script's `redis.call`, and the script's return value. The `Meter` charges the work to the
+//! script's budget.
 
 use bytes::Bytes;
 use mlua::{Lua, Table, Value};

@@ -1,4 +1,8 @@
-//! The Rust functions exposed to scripts, including those that access the script's key.
+//! The Rust functions exposed to Redis's Lua scripts, including those that access the script's key.
+//!
+//! A script may touch one key, and works on a `Draft`, a copy that is committed later. The `Meter`
+//! counts the script's instructions against its budget. If the meter stops or *refuses* a script,
+//! none of the script's writes apply.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -62,6 +66,8 @@ pub(super) fn host(
 ) -> mlua::Result<Table> {
     let host = lua.create_table()?;
     let (own_meter, own_context) = (meter.clone(), context.clone());
+    // The prelude calls `probe` when a script looks up a library or function that this server
+    // lacks. The script may go on without it, unless it has already written.
     let probe = move |_: &Lua, why: LuaString| {
         let (mut context, why) = (own_context.borrow_mut(), why.to_string_lossy());
         if context.has_written {
@@ -147,6 +153,7 @@ fn reject(
     context: &mut Context,
     meter: &Meter,
 ) -> Result<Reply, Abort> {
+    // `catalog` is Redis's own command table, and the script pays for searching it.
     meter.charge_bytes(catalog::COMMANDS.len())?;
     if let Err(error) = catalog::check(words) {
         // Record an unknown command as unsupported, since a later Redis may have it.

@@ -1,4 +1,9 @@
-//! Compiles and runs scripts in a reusable Lua state, within each request's budget.
+//! Compiles and runs Redis's Lua scripts in a reusable Lua state, within each request's `Budget` of
+//! instructions, time and memory. The `Meter` tracks what is left of it.
+//!
+//! The caller brackets each request with `begin_request` and `end_request`, and calls `eval` for
+//! each script. A script works on a `Draft`, a copy of its one key. `prelude.lua` builds the
+//! sandbox. Lua's garbage collector is stopped, and runs only in `end_request`.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -128,6 +133,7 @@ impl Interpreter {
     }
 
     /// Runs a script on an absent key, and returns the other key that it was stopped for touching.
+    /// This trial run finds out which of several declared keys a script uses (`first_key.rs`).
     pub(crate) fn forbidden_key(&mut self, eval: &Eval) -> Option<Bytes> {
         self.begin_request();
         let _ = self.eval(eval, Access::ALL, &mut Draft::default());
@@ -201,6 +207,7 @@ impl Interpreter {
         }
         self.lua.set_memory_limit(self.ceiling_bytes)?;
         let result = self.protected_call.call(function);
+        // 0 removes the limit.
         self.lua.set_memory_limit(0)?;
         result
     }

@@ -1,4 +1,6 @@
-//! `cjson.encode` and `cjson.decode`, with the default settings of Redis.
+//! `cjson.encode` and `cjson.decode` for Lua scripts, with the default settings of Redis: numbers
+//! have 14 significant digits, and very sparse arrays are errors. The work is charged to the
+//! script's instruction budget, which the `Meter` tracks.
 //!
 //! A JSON library would not do: Lua's strings need not be UTF-8, and cjson accepts numbers such as
 //! `007` and `0x10`.

@@ -2,6 +2,9 @@
 //!
 //! Lua's own matcher backtracks exponentially and recurses without a limit, in C, where no hook
 //! can stop it.
+//!
+//! So Redis scripts use this one instead, through `host.rs`. It counts its work in *steps*, which
+//! come from the script's budget. A step is one byte examined, or eight in a bulk comparison.
 
 const MAX_CAPTURES: usize = 32;
 const MAX_DEPTH: usize = 200;
@@ -10,8 +13,11 @@ pub(super) const TOO_COMPLEX: &str = "pattern too complex";
 
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub(super) enum Capture {
+    /// A capture that begins at this offset, and whose `)` has not been reached yet.
     Open(usize),
+    /// The start and end offsets of a finished capture.
     Text(usize, usize),
+    /// The offset that the empty capture `()` records.
     Position(usize),
 }
 
@@ -107,6 +113,7 @@ impl<'a> Matcher<'a> {
         }
     }
 
+    /// Matches `?`, `*` or `+`: the most repetitions of `class` that let `rest` match.
     fn longest(
         &mut self,
         at: usize,
@@ -127,6 +134,7 @@ impl<'a> Matcher<'a> {
         Ok(None)
     }
 
+    /// Matches `-`: the fewest repetitions of `class` that let `rest` match.
     fn shortest(&mut self, mut at: usize, class: &[u8], rest: &[u8], depth: usize) -> End {
         loop {
             let end = self.matches(at, rest, depth + 1)?;

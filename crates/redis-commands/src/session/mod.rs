@@ -1,4 +1,5 @@
-//! A connection's state: its protocol, database, subscriptions, watched key and open transaction.
+//! A Redis connection's state: its protocol, database, subscriptions, watched key and open
+//! transaction.
 //!
 //! Many clients pipeline the commands that set up a connection, or ignore their errors. So after
 //! such a command is rejected, the commands that would rely on it are rejected too.
@@ -60,11 +61,12 @@ pub struct Session {
     /// because the client would rely on its effect.
     lacks: Option<&'static str>,
     subscriptions: Subscriptions,
-    /// Whether a command has decided `is_sentinel`.
+    /// Whether a command has decided `is_sentinel`; see the method of that name.
     has_begun: bool,
     is_sentinel: bool,
     scripts: Arc<ScriptCache>,
     script_clock: fn() -> Instant,
+    /// The latest error of a script that needed a feature that this server lacks.
     unmet_need: UnmetNeed,
     /// The current Unix time in milliseconds, if the server provides it.
     time_ms: Option<i64>,
@@ -302,6 +304,8 @@ impl Session {
         let (step, key) = if matches!(name, "eval" | "evalsha") {
             self.eval(name, words)?
         } else {
+            // After a rejected `SELECT`, pass an invalid database. `register` rejects the key
+            // below.
             let (command, key) =
                 syntax::parse(name, words, (self.database.unwrap_or(DATABASES), self.now()))?;
             (Step::Command(command), key)

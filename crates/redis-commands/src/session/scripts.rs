@@ -1,4 +1,6 @@
-//! A connection's `EVAL`, `EVALSHA` and `SCRIPT`.
+//! Turns a Redis connection's `EVAL`, `EVALSHA` and `SCRIPT` commands into replies, or into
+//! requests that run later. A command's *words* are its name and arguments. A script's *digest* is
+//! the SHA-1 of its source, by which the node caches it.
 
 use std::time::Instant;
 
@@ -20,7 +22,7 @@ impl Session {
         self.unmet_need.take()
     }
 
-    /// Sets the clock that limits the trial run of a script that declares several keys.
+    /// Sets the clock that limits the trial run of a script that declares several keys; see `eval`.
     pub fn set_script_clock(&mut self, clock: fn() -> Instant) {
         self.script_clock = clock;
     }
@@ -34,6 +36,8 @@ impl Session {
         }
     }
 
+    /// Parses `EVAL` or `EVALSHA`: `script numkeys key... arg...`. Returns the step and its key. A
+    /// script may touch only one key, so if it declares several, a trial run finds out which.
     pub(super) fn eval<'a>(
         &self,
         name: &str,
