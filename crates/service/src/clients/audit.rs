@@ -1,6 +1,8 @@
 //! The audit log: a JSON line per write, failed login, and change of users, members or history.
 //!
-//! An [`Entry`] has no place for a value, a password or a token.
+//! A request's handler fills in an [`Entry`] through `current.rs`, which writes the line when the
+//! request ends. An entry has no place for a value, a password or a token. Frequent rejections of
+//! one kind are not listed individually, but counted and reported every few seconds.
 
 use std::io;
 use std::net::IpAddr;
@@ -79,7 +81,8 @@ pub fn note_store(disk: &storage::Disk) {
     }
 }
 
-/// The free space below which a store on the log's disk rejects writes.
+/// The free space below which a store on the log's disk rejects writes. The writer of the audit
+/// file checks it before it takes more space.
 pub fn store_reserve_bytes() -> Option<u64> {
     Some(LOG.get()?.store_reserve_bytes.load(Relaxed)).filter(|bytes| *bytes > 0)
 }
@@ -187,6 +190,7 @@ struct Count {
     time: String,
     #[serde(flatten)]
     kind: Kind,
+    /// Always empty, and `revision` is always null. Every line has these two fields.
     keys: [Change; 0],
     revision: Option<i64>,
     repeated: u64,

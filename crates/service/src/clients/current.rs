@@ -1,6 +1,10 @@
 //! The client and the keys of the request that the current task is serving.
 //!
-//! Outside a [`scope`] there is no client, as in background work, so nothing is recorded.
+//! Every API runs its requests in a [`scope`], which sets a task-local variable. So limits, usage
+//! statistics and the audit log find the client without a parameter. Outside a scope there is no
+//! client, as in background work, so nothing is recorded.
+//!
+//! A *client* (`account`) is an IP address and a user name, if any. A `Session` is one connection.
 
 use std::cell::RefCell;
 use std::fmt;
@@ -90,7 +94,8 @@ pub fn current_session() -> Option<Arc<Session>> {
     with(|it| it.session.clone())
 }
 
-/// The current client and connection. An anonymous request uses the connection's latest user.
+/// The current client and connection, to which shared limits charge what the request takes. An
+/// anonymous request uses the connection's latest user.
 pub fn holder() -> Holder {
     let holder = with(|Current { session, account, .. }| {
         let client = account.user.as_ref().map_or(session.client(), |_| account.id);
@@ -106,6 +111,7 @@ pub fn current_traits() -> ConnectionAttributes {
         if !key.is_empty() {
             session.set_key(key);
         }
+        // An anonymous request without a key is compared only by its address and client.
         match key.is_empty() && account.user.is_none() {
             true => session.traits().without_key(),
             false => session.traits(),
@@ -126,7 +132,8 @@ pub fn begin_request() {
     });
 }
 
-/// Records whether the request is a dashboard's, which the operator sees apart from the others.
+/// Records whether the request comes from the cluster dashboard, whose usage is reported
+/// separately.
 pub fn note_dashboard(is_dashboard: bool) {
     with(|it| it.session.is_dashboard.store(is_dashboard, Relaxed));
 }

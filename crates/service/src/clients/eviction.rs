@@ -1,7 +1,10 @@
 //! Chooses which connections to close when a limit on connections or handshakes is reached. The
 //! *crowd* is the dominant set of similar connections, and its members are closed first. No I/O.
 //!
-//! Applications may share an address and a user, so the keys that they use also tell them apart.
+//! A connection's *traits* are its address, its client (the address and user), its key prefix and
+//! its key. Applications may share an address and a user, so the keys that they use also tell them
+//! apart. When the *newcomer* arrives, the listener calls `DominantGroup::among`, and asks the
+//! result about each open connection.
 
 use std::hash::BuildHasher;
 use std::net::IpAddr;
@@ -18,6 +21,7 @@ const LEVELS: usize = 4;
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
 pub struct ConnectionAttributes {
     values: [u64; LEVELS],
+    /// How many of the leading `values` are known.
     known: usize,
 }
 
@@ -80,6 +84,7 @@ impl DominantGroup {
             must_yield: false,
         };
         for level in 0..LEVELS {
+            // Count this level's values among the connections that match the crowd so far.
             let mut counts = HashMap::<u64, usize>::default();
             for member in
                 all.clone().filter(|it| it.known > level && dominant.likeness(*it) == level)
@@ -91,9 +96,12 @@ impl DominantGroup {
             let stands_out =
                 |count| count > 1 && 8 * count > total && (level < 2 || 2 * count > alike);
             let Some((count, value)) = most.filter(|(count, _)| stands_out(*count)) else { break };
+            // Whether the newcomer matches the crowd at all earlier levels, and has a value at this
+            // one.
             let is_alike = newcomer.known > level && dominant.likeness(newcomer) == level;
             (dominant.traits.values[level], dominant.traits.known) = (value, level + 1);
             if is_alike {
+                // `own` connections share the newcomer's value, and `count` share the crowd's.
                 let own = counts.get(&newcomer.values[level]).copied().unwrap_or(0);
                 let is_majority = 2 * count > total;
                 // Beyond the address, compare only once the newcomer's key is known: until then,

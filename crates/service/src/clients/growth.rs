@@ -1,4 +1,5 @@
-//! Tracks how much data each client has recently tried to add, to find the heaviest writers.
+//! Tracks how much data each client has recently tried to add, to find the heaviest writers. When
+//! memory is tight, their writes are rejected first, so that the other clients can still write.
 //!
 //! The amounts are rough estimates of memory. They only rank the clients: whether anybody is
 //! rejected depends on the node's `health::capacity::ResourceAccount`.
@@ -50,7 +51,8 @@ pub struct Allowance {
     pub limit_bytes: u64,
 }
 
-/// Whether `bytes` are few beside the `top_bytes` of the heaviest writer, and below `max_bytes`.
+/// Whether a client that has added `bytes` is not a heavy writer: it has added less than half of
+/// the heaviest writer's `top_bytes` and less than `max_bytes`, or less than `MODEST_BYTES`.
 pub fn is_modest(bytes: u64, top_bytes: u64, max_bytes: u64) -> bool {
     bytes < (top_bytes / 2).min(max_bytes).max(MODEST_BYTES)
 }

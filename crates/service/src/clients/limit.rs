@@ -1,4 +1,8 @@
-//! A limit that all clients share fairly, on any thread.
+//! A limit that all clients share fairly, on any thread: a semaphore that serves the waiting client
+//! which holds the least. It limits requests in flight, memory and watchers, for example.
+//!
+//! `Scheduler` makes the decisions, and this file adds the lock and the waiting. A `Holder` is the
+//! client and connection to which an amount is charged.
 
 use std::sync::{Arc, Mutex};
 
@@ -117,7 +121,8 @@ impl Limit {
     }
 
     /// Closes the connections whose slow transfers keep the first queued request waiting. With
-    /// `spares_own`, the connections of that request's own client stay open.
+    /// `spares_own`, the connections of that request's own client stay open. `unit_bytes` is the
+    /// size of one unit of this limit, and `why` is for the log.
     pub(crate) fn evict_slow_holders(
         &self,
         clients: &Registry,
@@ -151,6 +156,7 @@ impl Limit {
     }
 }
 
+/// Removes a request from the queue when its future is dropped.
 struct QueueEntry<'a>(&'a Limit, Ticket);
 
 impl Drop for QueueEntry<'_> {

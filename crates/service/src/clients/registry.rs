@@ -1,5 +1,7 @@
-//! The clients and the open connections of a node. An `ClientEntry` is a client, and a `Session` is
-//! one connection. The `Registry` holds both, and remembers a client for a while after it has left.
+//! The clients and the open connections of a node. A `ClientEntry`, also called an *account*, is a
+//! client, and a `Session` is one connection. The `Registry` holds both, and remembers a client for
+//! a while after it has left. It serves the operator's reports, and the limits that close
+//! connections to make room.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
@@ -32,8 +34,10 @@ pub struct ClientEntry {
     pub user: Option<String>,
     pub address: IpAddr,
     pub(super) usage: Mutex<Usage>,
-    /// The requests of dashboards. They are reported apart, but share the client's limits.
+    /// The requests of the cluster dashboard. They are reported separately, but share the client's
+    /// limits.
     pub(super) dashboard_usage: Mutex<Usage>,
+    /// How much data the client has recently added.
     pub(crate) growth: Growth,
 }
 
@@ -87,6 +91,8 @@ impl ClientEntries {
         account.clone()
     }
 
+    /// Forgets the clients that left over `KEPT_FOR` ago, and the oldest beyond `MAX_GONE`. A
+    /// client has left if only this table refers to it.
     fn sweep(&mut self, now: Instant) {
         let left_at = |it: &Arc<ClientEntry>| (Arc::strong_count(it) == 1).then(|| it.active_at());
         let mut times = Vec::from_iter(self.all.values().filter_map(left_at));
@@ -118,8 +124,10 @@ pub struct Session {
     pub certificate: OnceLock<Certificate>,
     /// Whether the latest request was a dashboard's.
     pub(super) is_dashboard: AtomicBool,
+    /// The speed of the connection's large transfers.
     pub(super) pace: Mutex<TransferProgress>,
     ended: CancellationToken,
+    /// The bytes of data that the connection has recently added.
     pub(super) added: DecayingCount,
     registry: Arc<Registry>,
 }
@@ -180,6 +188,7 @@ impl Session {
         self.latest_id.load(Relaxed)
     }
 
+    /// The attributes by which `eviction.rs` finds similar connections when some must be closed.
     pub fn traits(&self) -> ConnectionAttributes {
         ConnectionAttributes::new(
             self.peer.ip(),
@@ -266,6 +275,7 @@ impl Registry {
         }
     }
 
+    /// The client that has recently added the most data.
     pub(crate) fn top_adder(&self) -> Option<Arc<ClientEntry>> {
         lock(&self.accounts).all.values().max_by_key(|it| it.growth.total.bytes()).cloned()
     }

@@ -1,5 +1,8 @@
-//! Tracks one client's recent request rates, leases and busiest prefixes in bounded memory. No I/O.
-//! `TransferProgress` measures whether a connection's large transfers are slow.
+//! Tracks one client's recent request rates, leases and busiest key prefixes in bounded memory, for
+//! the operator's report on clients. No I/O.
+//!
+//! `TransferProgress` measures whether a connection's large transfers are slow. Such a connection
+//! may be closed when others wait for its memory.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -106,6 +109,7 @@ impl Usage {
         });
         json!({
             "requestsPerSecond": rate((self.current.requests + previous.requests) as f64),
+            // By Little's law, request time per second is the mean number of requests in flight.
             "inFlight": rate((self.current.time + previous.time).as_secs_f64()),
             "bytesPerSecond": rate((self.current.bytes + previous.bytes) as f64),
             "leases": self.leases.values().filter(|end| **end > now).count(),

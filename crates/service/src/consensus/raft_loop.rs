@@ -2,6 +2,10 @@
 //!
 //! The requests from one turn of a thread's event loop arrive as one message. Each carries its
 //! admission permit until the reply, so a client that disconnects frees no capacity early.
+//!
+//! API handlers use `RaftLoop`, and the actor passes each batch that it receives to `serve`. A
+//! *permit* counts a request against the node's limits on work in flight. To *catch up* is the
+//! first step of a linearizable read: the replica gets a read index, and applies the log up to it.
 
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;

@@ -6,6 +6,12 @@
 //!
 //! Only new keys count against a client. A raw `PUT` on Raft does not read the key that it
 //! replaces, so it always counts as a new one.
+//!
+//! The account's *stage* is its level of memory pressure, from `Ample` through `Low` and `Tight` to
+//! `Full` and `Exhausted`. *History* is old versions and deleted keys that are not freed yet. A
+//! delete adds history, so deletes may be held back too. Start at `Accountant::admit`.
+//!
+//! `is_planted!` guards a deliberate bug that only tests can enable. It is false in production.
 
 use std::net::IpAddr;
 use std::sync::atomic::Ordering::Relaxed;
@@ -29,6 +35,7 @@ use crate::clients::{Allowance, DECAY_INTERVAL, Registry};
 /// A node's report to its peers about its memory and disk.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub struct CapacityReport {
+    /// The node's `Stage`, as a number.
     stage: u8,
     /// The bytes recently added by the node's top client, the client that adds the most.
     top_bytes: u64,
@@ -47,6 +54,7 @@ pub struct Accountant {
     top_bytes: AtomicU64,
     /// The highest `top_bytes` in the latest reports of the voters or acceptors.
     peers_top_bytes: AtomicU64,
+    /// Whether a client has added data since the last call of `needs_reports`.
     has_additions: AtomicBool,
     ranking: Mutex<Ranking>,
     /// The history budget that each voter last reported, or `None` for a voter that did not.
@@ -177,6 +185,7 @@ impl Accountant {
         }
     }
 
+    /// Lets the clients' counts decay, and finds the top client. Call it periodically.
     pub(crate) fn rank(&self, now: Duration, registry: &Registry) {
         let mut ranking = lock(&self.ranking);
         if ranking.decayed_at.is_none_or(|at| now >= at + DECAY_INTERVAL) {
@@ -213,6 +222,7 @@ impl Accountant {
         let has_flood = self.has_additions.swap(false, Relaxed)
             && self.top_bytes.load(Relaxed) >= clients::MODEST_BYTES;
         has_flood
+            // Only CASPaxos nodes may not lag.
             || !account.may_lag
             || account.holds_back_deletes()
             || account.stage > Stage::Ample
@@ -249,6 +259,7 @@ impl Accountant {
         let is_top = self.top_bytes.load(Relaxed)
             >= (self.allowance(&account).top_bytes / 2).max(clients::MODEST_BYTES);
         let ranking = lock(&self.ranking);
+        // The causes up to `History` are stored data, for which a client can be responsible.
         let top_client =
             ranking.top_client.as_ref().filter(|_| is_low && is_top && cause <= Cause::History);
         Some(MemoryUse {

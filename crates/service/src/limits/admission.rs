@@ -1,5 +1,9 @@
 //! Admission control for commands and listings. A request that exceeds a limit waits in a queue
 //! that clients share fairly. If it waits too long, it is rejected before it has had any effect.
+//!
+//! A *command* reads or writes keys, and takes a slot and the bytes of its value. A *listing* reads
+//! many keys, such as a directory, and takes one of a few separate slots. Each `Limit` is a
+//! semaphore that serves clients in turn.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -45,6 +49,7 @@ pub struct Admitter {
     pub(crate) commands: Limit,
     /// A separate limit for TTL refreshes, so that overload does not make TTLs and locks expire.
     refreshes: Limit,
+    /// Limits the bytes of the values in flight.
     pub(crate) values: AdmissionLimit,
     pub(crate) listings: Limit,
     /// The requests that wait for any of these limits.
@@ -125,6 +130,8 @@ impl Admitter {
     pub(crate) async fn scan_permit(&self, bytes: usize) -> Result<Permit, RequestError> {
         let deadline = Instant::now() + self.context.timeout();
         let largest_bytes = self.context.accountant.shared_account.largest_listing_bytes();
+        // Building and encoding the result takes several copies of it, which come from the memory
+        // pool of all responses.
         let pooled_bytes = SharedAccount::LISTING_COPIES * bytes.min(largest_bytes);
         let listings = &self.context.memory().listings;
         let memory = listings.reserve_with_pool(bytes, pooled_bytes, deadline).await?;
@@ -143,6 +150,7 @@ impl Admitter {
         Permit::new(self.commands.nothing(), None)
     }
 
+    /// Rejects all further requests, because the node is stopping.
     pub(crate) fn close(&self) {
         self.is_closed.store(true, Ordering::Relaxed);
     }
@@ -151,6 +159,7 @@ impl Admitter {
         if self.is_closed.load(Ordering::Relaxed) { Err(RequestError::Stopping) } else { Ok(()) }
     }
 
+    /// Waits until no request is in flight, for at most `timeout`.
     pub(crate) async fn drained(&self, timeout: Duration) {
         let limits = [&self.commands, &self.listings, &self.refreshes];
         let all = async {

@@ -1,5 +1,9 @@
-//! Updates a node's `health::capacity::ResourceAccount` with the current size of its process,
-//! traffic and data. The server and the simulators call these functions periodically.
+//! Updates a node's `health::capacity::ResourceAccount`, which decides whether there is room for a
+//! write, with the current size of its process, data and *traffic* (connections and messages in
+//! transit). The server and the simulators call these functions periodically. Each update also
+//! resizes the limits that depend on the free memory.
+//!
+//! `is_planted!` guards a deliberate bug that only tests can enable. It is false in production.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -29,6 +33,7 @@ impl Context {
             traffic.connection_bytes = plausible_bytes(connection_bytes, &account.memory);
             account.memory.traffic = traffic;
         });
+        // This may close connections, if they hold too much memory.
         self.limit_open(&account);
         account
     }
@@ -37,7 +42,9 @@ impl Context {
     pub fn count_registers(&self, disk: Option<&Disk>, ttls: u64) -> ResourceAccount {
         let [registers, dead] = [Space::Registers, Space::Dead]
             .map(|space| disk.map_or_default(|disk| disk.index_memory(space)));
-        // A deleted key has a register, and an entry of the same size in `Space::Dead`.
+        // A deleted key has a register (its stored state), and an entry of the same size in
+        // `Space::Dead`. Both count as history until they are garbage-collected. `total_bytes`
+        // covers the indexes of all spaces.
         let history_bytes = (2 * dead.space_bytes).min(dead.total_bytes);
         let data_memory = DataMemory {
             key_bytes: dead.total_bytes - history_bytes,

@@ -2,7 +2,9 @@
 //! calls that wait for a lock.
 //!
 //! As the memory fills, the client that holds the most can open no more streams. If the node is
-//! still about to run out of memory, that client's heaviest connections are closed.
+//! still about to run out of memory, that client's heaviest connections are closed. Start at
+//! `limit_open`, which runs after each measurement of the memory. A *waiter* is a watch stream or a
+//! waiting call.
 //!
 //! cgroup v2 charges socket buffers to the node's limit. A connection that has got a small receive
 //! buffer keeps it, and uploads only about 20 KB per round trip.
@@ -39,10 +41,12 @@ pub(crate) fn plausible_bytes(estimated_bytes: u64, memory: &health::capacity::M
     }
 }
 
-/// The receive buffer for a new connection beside this many, or `None` for the system's choice.
+/// The receive buffer for a new connection when this many are open, or `None` for the system's
+/// choice.
 ///
 /// The kernel fills these buffers without asking, faster than the node can measure or close them.
-/// So they are small once buffers of Linux's initial 128 KiB could take half of the free memory.
+/// So they are small once buffers of Linux's initial 128 KiB (`1 << 17`) could take half of the
+/// free memory.
 fn receive_buffer_bytes(connections: usize, memory: &health::capacity::Memory) -> Option<usize> {
     ((connections as u64) << 17 > memory.idle_pool_bytes() / 2).then_some(SMALL_BYTES)
 }
@@ -100,6 +104,7 @@ impl Context {
         if excess_bytes == 0 {
             return;
         }
+        // Connections that are already closing will free their memory anyway.
         let excess_bytes = excess_bytes.saturating_sub(ended_bytes + self.recently_closed_bytes());
         for connection in heaviest(open, excess_bytes) {
             let why = "the memory is nearly full, and its client holds the most open";
@@ -129,8 +134,9 @@ fn excess_bytes(memory: &health::capacity::Memory, is_full: bool) -> u64 {
     memory.excess_open_bytes(is_full).min(closable_bytes)
 }
 
-/// Caps the measured usage at what client connections hold, since closing those frees no peer
-/// socket. Of their socket buffers only unsent bytes count, as only those can double with an event.
+/// Caps the measured usage at what client connections hold, since closing those frees no socket to
+/// a peer. `excess_bytes` counts socket buffers twice, because one event for many watchers can
+/// double them. That applies only to unsent bytes, so only those count as socket bytes here.
 fn attribute(
     mut memory: health::capacity::Memory,
     total_bytes: u64,

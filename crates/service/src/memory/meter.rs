@@ -1,4 +1,6 @@
-//! Measures the memory of this process, as Linux reports it.
+//! Measures the memory of this process, as Linux reports it. A node does this periodically, so that
+//! it can reject work before it runs out of memory. `machine.rs` parses the files in `/proc` and
+//! the cgroup file system.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -10,8 +12,8 @@ use super::machine;
 
 /// A node's memory without data, clients and caches: threads, buffers and spare allocator pages.
 const PROCESS_BYTES: u64 = 8 << 20;
-/// The maximum size of each of a node's two caches. One holds records or registers, and the other
-/// the Raft log or promises.
+/// The maximum size of each of a node's two caches. With Raft they hold the keys' records and the
+/// end of the Raft log, and with CASPaxos the registers and promises.
 const CACHE_BYTES: usize = 32 << 20;
 /// The assumed fastest growth of memory use. Measurements are frequent enough to keep up with it.
 const FASTEST_BYTES_PER_MS: u64 = 1 << 20;
@@ -33,6 +35,7 @@ pub struct Meter {
     root: PathBuf,
     /// A limit that the process cannot see itself.
     declared_limit_bytes: Option<u64>,
+    /// The contents of `/proc/self/cgroup`, from which the cgroup directories in `groups` derive.
     membership: String,
     groups: Vec<PathBuf>,
     /// The measurement with which the limits were read, and its time.

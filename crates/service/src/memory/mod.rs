@@ -87,7 +87,7 @@ pub struct Memory {
     pub listings: Arc<Budget>,
     /// Events queued for v2 watchers.
     pub v2_watchers: Arc<Budget>,
-    /// Large pages of history for lagging v3 watchers.
+    /// Large *pages* of history (batches of old events) for lagging v3 watchers.
     pub v3_watchers: Arc<Budget>,
     /// Pages of history of up to `LARGE_BYTES`. Each stalled watcher holds one, and no connection
     /// is closed for so little, so they are bounded by the pool and not by the smaller budget.
@@ -101,6 +101,7 @@ impl Memory {
         let total_bytes = setting.map_or(MAX_DEFAULT_BYTES, MemoryBudget::bytes);
         let total = Arc::new(Total { bytes: to_usize(total_bytes).into(), ..Total::default() });
         let budget = |name| Budget::new(name, 0, clients.clone());
+        // The number is a divisor: a share may take that fraction of what the other shares leave.
         let share = |name| budget(name).share_of(&total, 2);
         // These messages are copied on their way to disk or a socket, so they get smaller shares.
         let copied = |name| budget(name).share_of(&total, 8);
@@ -170,8 +171,9 @@ impl Memory {
         self.shares().iter().for_each(|share| share.fit_to_total());
         let pool_bytes = to_usize(memory.pool_bytes());
         self.pool.resize(pool_bytes, large_part(pool_bytes));
-        // Reads need the pool too. A burst of pages also leaves freed ones with the allocator, for
-        // which a small member has no room unless pages get a smaller part.
+        // Pages get at most half of the pool, because reads need it too. After a burst, the
+        // allocator also keeps the memory of freed pages, so a member with little memory gives them
+        // less.
         let page_bytes = (pool_bytes / 8).max((pool_bytes / 2).saturating_sub(24 << 20));
         self.small_pages.resize(page_bytes, page_bytes);
         self.requests.throttle(to_usize(memory.request_bytes()));

@@ -44,6 +44,7 @@ struct Response {
 struct Progress {
     source: Source,
     memory: Reservation,
+    /// Reports the response's speed and its pinned bytes to its connection.
     transfer: Transfer,
     /// The bytes of the chunks that the transport has taken but not yet sent.
     queued_bytes: usize,
@@ -70,6 +71,7 @@ impl Outgoing {
     pub fn new(context: Arc<Context>, bytes: Bytes, memory: Reservation) -> Outgoing {
         let length = bytes.len();
         let budget = (length >= MIN_SPOOLED_BYTES).then(|| memory.budget().clone());
+        // A response that is too small to spool pins all of its memory from the start.
         let transfer = Transfer::pinning(if budget.is_some() { 0 } else { length });
         let progress = Progress {
             source: Source::Memory(bytes),
@@ -143,6 +145,8 @@ async fn supervise(response: Weak<Response>, budget: Arc<Budget>, holder: Holder
         {
             break (response.context.clone(), (window, spooled));
         }
+        // Spooling has failed. Pin the response if its client already has others in the spool, or
+        // if it is very slow. The loop tries again.
         let is_greedy = response.context.memory().spool.space.held_by(holder.client) > 0;
         let must_yield = is_greedy || response.takes_longer(began, TOLERABLE);
         lock(&response.progress).transfer.pin(if must_yield { response.length } else { 0 });

@@ -1,7 +1,10 @@
 //! Chooses the memory limit for each attempt at a read whose size is unknown in advance.
 //!
 //! Each attempt reserves memory for its limit, which at least doubles until the response fits or
-//! the pool has no more. A read larger than its share (see `mod.rs`) runs alone in that share.
+//! the pool has no more. The caller alternates `reserve`, the read, and `advance`.
+//!
+//! A reservation takes from a *share*, the budget for one kind of message, and from the *pool*, the
+//! free memory that all responses use. A read larger than its share runs alone in that share.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -83,6 +86,7 @@ impl<'a> ReadSteps<'a> {
             Some(deadline) => self.share.reserve_with_pool(bytes, pooled_bytes, deadline).await?,
             None => self.share.reserve_eventually(bytes, pooled_bytes).await,
         };
+        // A response of up to `sure_bytes` is served even if the pool has granted less.
         let sure_bytes = self.memory.sure_bytes.load(Relaxed);
         let granted_bytes = memory.pooled_bytes().unwrap_or(pooled_bytes);
         self.limit_bytes = self.encoding.response_bytes(granted_bytes).max(sure_bytes).min(bytes);

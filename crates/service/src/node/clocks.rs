@@ -1,7 +1,9 @@
-//! Tracks the other members' wall clocks, using timestamps in their batches and responses.
+//! Tracks the other members' wall clocks, using timestamps in the HTTP requests and responses
+//! between nodes. A member is a Raft *replica* or a CASPaxos *acceptor*.
 //!
-//! Consensus and TTLs need no wall clock. But tokens carry a date, Redis keys may have an absolute
-//! deadline, and an operator wants to know when the times in the members' logs disagree.
+//! Consensus and TTLs need no wall clock. But login tokens carry a date, Redis keys may have an
+//! absolute deadline, and an operator wants to know when the times in the members' logs disagree. A
+//! deadline has passed once the clocks of a majority of acceptors have reached it.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -68,7 +70,8 @@ impl ClockReading {
         self.unix_ms + now.saturating_duration_since(self.received).as_millis() as i64
     }
 
-    /// The Unix time that the clock has certainly reached, or `None` if the reading is too old.
+    /// The Unix time that the clock has certainly reached, or `None` if the reading is too old. The
+    /// reading's age is reduced, because the local clock that measures it may run fast.
     fn reached(&self, now: Instant) -> Option<Duration> {
         let age = now.saturating_duration_since(self.received);
         let shown = Duration::from_millis(self.unix_ms as u64);

@@ -1,5 +1,8 @@
 //! Per-node state: the node's settings, limits, clients and environment, and its knowledge of its
 //! peers. A node has one `Context`, which constructors receive.
+//!
+//! Each `Limit` is a semaphore that clients share fairly. The other fields are mostly state that
+//! one part of the node sets, and that requests or health checks read.
 
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, OnceLock};
@@ -32,10 +35,13 @@ pub struct Context {
     pub environment: Arc<dyn Environment>,
     pub clients: Arc<Registry>,
     pub slow_log: SlowLog,
+    /// The other members' wall clocks.
     pub clocks: Clocks,
     pub distances: RoundTrips,
     memory: Memory,
+    /// Decides whether memory, disk and quota have room for a client's write.
     pub accountant: Accountant,
+    /// Caps the number of small calls in flight by the free memory, through the limits it tracks.
     pub calls: Calls,
     /// Limits lease renewals forwarded by other members, which may have far more memory than this
     /// node, and so admit more renewals than it can hold.
@@ -52,8 +58,11 @@ pub struct Context {
     pub codec_threads: Limit,
     /// Limits concurrent backups, because each reads all keys.
     pub backups: Limit,
+    /// Allows one rescan of all keys at a time, a step of a CASPaxos membership change.
     pub rescans: Limit,
+    /// The status of the latest scrub, a check of all checksums of the store.
     pub scrub: Mutex<health::status::Scrub>,
+    /// Whether the data directory has a backup that was taken before a repair or a recovery.
     pub keeps_safety_copy: AtomicBool,
     /// Whether the node could not restart with the certificate files that it has now.
     pub has_unusable_certificates: AtomicBool,
@@ -61,7 +70,8 @@ pub struct Context {
     pub is_called: AtomicBool,
     /// Canceled when a stopping node gives up on its requests in flight, for lack of a quorum.
     pub abandoned: CancellationToken,
-    /// Advice sent instead of the error asking for a restore, if a peer has an old cluster's data.
+    /// Set if a peer has the data of an earlier cluster. Clients then get this advice instead of
+    /// the error that asks for a restore.
     pub survivor_advice: OnceLock<String>,
     /// On a learner that has caught up at least once, the time up to which it has every write.
     pub complete_until: Mutex<Option<SystemTime>>,

@@ -64,6 +64,7 @@ pub struct QuorumMonitor {
 impl QuorumMonitor {
     /// Probes until the node stops.
     pub(crate) async fn run(&self, node: &impl ProbeTarget) {
+        // The highest recent latency of a probe. It falls by an eighth with each probe that passes.
         let mut peak = MAX_TIMEOUT / 4;
         while !self.is_stopping.load(Relaxed) {
             let mut is_urgent = false;
@@ -115,6 +116,7 @@ impl QuorumMonitor {
         self.passed_at.lock().expect("a panic ends the process")
     }
 
+    /// Begins an outage with this cause, or ends it with `None`. A stopping node always has one.
     fn set_outage(&self, cause: Option<Lag>) {
         self.outages.send_if_modified(|outages| {
             let is_stopping = self.is_stopping.load(Relaxed);
@@ -165,6 +167,7 @@ impl QuorumMonitor {
     /// Resolves when the node next stops advertising itself as master.
     pub async fn lost(&self) {
         let mut is_late = self.is_late.subscribe();
+        // Wait until the node is on time, and then until it is late.
         for awaited in [false, true] {
             let _ = is_late.wait_for(|it| *it == awaited).await;
         }

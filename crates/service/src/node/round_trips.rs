@@ -1,6 +1,9 @@
 //! Measures the round-trip time ("distance") to each other node, and detects slow links.
 //!
 //! Timeouts that are short on a local network grow with the distance, so a WAN needs no tuning.
+//!
+//! A *link* carries calls to one peer, in *batches*. There may be several links to the same peer,
+//! and each reports its round trips to its own `Meter`.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;

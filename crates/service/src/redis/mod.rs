@@ -3,6 +3,13 @@
 //! All connection threads share one queue per key. A request that finds its key idle commits in
 //! its connection's task. If others have arrived by then, a new task commits batches until the
 //! queue is empty. [`redis_commands::commit()`] makes the decisions.
+//!
+//! A connection calls `RedisQueues::run` for a request that runs alone, and `submit` for concurrent
+//! ones. Its *pipeline* holds its commands in flight. A *guess* is a key's cached recent state,
+//! which may save a round trip but is validated before a reply depends on it. A `Turn` makes a
+//! deletion wait for its connection's earlier writes.
+//!
+//! `is_planted!` guards a deliberate bug that only tests can enable. It is false in production.
 
 mod register;
 pub mod registers;
@@ -154,8 +161,9 @@ impl RedisQueues {
         delivery.ended.result.expect("only replies to concurrent requests are dropped")
     }
 
-    /// Prepares for the writes that a pipeline has announced. It skips keys with a guess: this node
-    /// has either just written them, or polls a lock whose holder a prepare would disturb.
+    /// Runs Paxos's prepare phase early for the keys that a pipeline will soon write. It skips keys
+    /// with a guess: this node has either just written them, or polls a lock whose holder a prepare
+    /// would disturb.
     pub fn expect_writes(&self, mut keys: Vec<Key>) {
         keys.retain(|key| !self.guesses.contains(key));
         if !keys.is_empty() {
@@ -268,6 +276,7 @@ impl Committer {
         let commit = self.node.commit(&self.key, &batch, deadline);
         let result = waiters[0].requester.clone().scope(commit).await;
 
+        // A batch may end early. Its remaining requests had no effect, and go back into the queue.
         let ended = result.as_ref().map_or_else(|failed| failed.requests, Vec::len);
         if ended < waiters.len() {
             self.node.lock().put_back(&self.key, &batch, waiters.split_off(ended));

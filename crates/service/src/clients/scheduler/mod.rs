@@ -3,6 +3,9 @@
 //! Any client may take the whole amount while no other wants any. Once requests wait, the client
 //! that holds the least is served first, and ties are served round-robin. The same rule orders one
 //! client's connections. A connection's own requests keep their order.
+//!
+//! `Limit` wraps a `Scheduler` in a lock. The usual path is `try_take`, or `enqueue` and
+//! `serve_next`, and then `release`. A *client* is an IP address and a user name, if any.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hash;
@@ -60,10 +63,11 @@ pub struct Scheduler<W> {
     clock: u64,
     clients: HashMap<u64, Share>,
     connections: HashMap<Holder, Share>,
-    /// The waiting clients in serving order: by amount held, then by turn.
+    /// The waiting clients in serving order, as `(held, turn, client)`.
     client_order: BTreeSet<(usize, u64, u64)>,
-    /// The waiting connections, grouped by client and then ordered like `client_order`.
+    /// The waiting connections in serving order, as `(client, held, turn, connection)`.
     connection_order: BTreeSet<(u64, usize, u64, u64)>,
+    /// The amount that each waiting request wants, and its handle.
     waiting: BTreeMap<Ticket, (usize, W)>,
 }
 
@@ -159,6 +163,7 @@ impl<W> Scheduler<W> {
     /// lightest clients. A client that holds over half of all use is judged per connection, and may
     /// use only half of the reserve. A throttle does not close the reserve.
     pub fn try_borrow(&mut self, holder: Holder, amount: usize, reserve: usize) -> bool {
+        // With the same holder twice, `data_memory` returns what its connection holds.
         let (held, reserve) = match self.held_by(holder.client) {
             held if 2 * held > self.used => (self.data_memory(holder, holder).0, reserve / 2),
             held => (held, reserve),

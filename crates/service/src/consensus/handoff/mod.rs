@@ -1,4 +1,6 @@
-//! Hands requests from connection threads to a consensus loop, and wake-ups back, in batches.
+//! Hands requests from connection threads to a *consensus loop*, the single-threaded event loop
+//! that runs Raft or CASPaxos, and hands wake-ups back, in batches. A sender calls `Handoff::send`,
+//! and awaits its reply through `Handoff::wait`. The loop reads an `Inbox`.
 //!
 //! Waking another thread costs more than a small request. So an [attached](attach) thread collects
 //! what it sends during one turn of its event loop, and delivers it with one lock and one wake-up.
@@ -73,6 +75,7 @@ impl<T: Send + 'static> Handoff<T> {
         }
         // Deliver directly on the inbox's own thread, and on a thread that does not batch.
         if item.is_some() {
+            // `false` wakes the receiver without waiting for a larger batch.
             self.0.deliver(item, false);
         }
     }
@@ -80,6 +83,7 @@ impl<T: Send + 'static> Handoff<T> {
     /// Waits for a reply that the inbox's thread completes, sharing a wake-up with other replies.
     pub fn wait<F: Future + Unpin>(&self, reply: F) -> Relayed<F> {
         let home = if self.is_home() { None } else { with_turn(|turn| turn.wakers.clone()) };
+        // Count the request as in flight, from which the inbox derives its batch size.
         let _counted = home.is_some().then(|| self.0.in_flight.enter());
         Relayed { reply, home, relay: None, _counted }
     }
@@ -111,6 +115,7 @@ impl<T> Stream for Inbox<T> {
             drop(state);
             let Some(running) = timer else { return Poll::Pending };
             ready!(running.as_mut().poll(context));
+            // The batch did not fill in time, so take whatever there is.
             *timer = None;
             pace.forget();
             state = queue.lock();

@@ -1,4 +1,6 @@
-//! How many requests a consensus loop waits for before it takes the next batch.
+//! Decides how many requests a *consensus loop*, the event loop that runs Raft or CASPaxos, waits
+//! for before it takes the next batch from the connection threads. Its `Inbox` asks `BatchPacer`
+//! after each batch.
 //!
 //! A loop that serves no connections is mostly idle, so it would start a round for every few
 //! requests, and each round costs wake-ups, messages and a sync on every node. Instead it waits
@@ -38,6 +40,7 @@ impl InFlight {
     }
 }
 
+/// Counts one request as in flight, until it is dropped.
 pub(super) struct Counted {
     in_flight: InFlight,
     period: u64,

@@ -1,8 +1,11 @@
-//! Shares the end of the quota among etcd's users. This module does no I/O.
+//! Shares the last of the storage quota among the users of etcd's v3 API, so that one user cannot
+//! fill it for all. `v3/quota/sharing.rs` calls `admit` for its clients' writes. This module does
+//! no I/O.
 //!
 //! Each member ranks the users by the entries that it applies, so it also knows those who write
-//! through other members. Near the quota, the user who has added the most gives way to lighter
-//! ones, and each of those gets half of the room that is left. A sole user gets the whole quota.
+//! through other members. The quota is *scarce* once its use passes a soft limit, the *target*.
+//! Then the user who has added the most is rejected in favor of lighter ones, and each of those
+//! gets half of the room that is left. A sole user gets the whole quota.
 //!
 //! A user's *rivals* are the others whose writes this member has applied lately, and since its
 //! start. The user named root is the operator, who has no rivals and is nobody's rival.
@@ -10,6 +13,9 @@
 //! A user's amount is what it has written or tried to write, less what it has deleted itself. It
 //! decays, and a restart resets it. A member cannot see what the others have admitted, so each
 //! write in flight counts once for each member.
+//!
+//! *History* is old versions and tombstones. `fit` is the compaction mode that discards history to
+//! make room, so in that mode only live data counts.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -167,9 +173,11 @@ impl QuotaUsers {
     /// Each of the cluster's `members` may have admitted as many writes as this one.
     pub fn admit(&mut self, account: &ResourceAccount, members: u64, write: Write) -> Verdict {
         self.note_use(account);
+        // First ignore the writes in flight (0 copies): if the write fails even so, waiting is
+        // useless.
         if self.must_yield(account, 0, write, write.bytes) {
-            // Without this, the decay would let a persistent user take the rest piece by piece.
-            // A user whose only fault is the size of this write keeps its rank.
+            // Charge the rejected write to its user, or the decay would let a persistent user take
+            // the rest bit by bit. A user who is over its share only by this write is not charged.
             if self.must_yield(account, 0, write, 0) {
                 let bytes = write.bytes as i64;
                 let growth = Growth { live_bytes: bytes, stored_bytes: bytes };
@@ -193,8 +201,8 @@ impl QuotaUsers {
         }
     }
 
-    /// Whether the write must give way, if each write in flight counts `copies` times, and its user
-    /// is charged `charge_bytes` for it.
+    /// Whether the write exceeds its user's share, if each write in flight counts `copies` times,
+    /// and the user is charged `charge_bytes` for it.
     fn must_yield(
         &self,
         account: &ResourceAccount,
@@ -203,7 +211,8 @@ impl QuotaUsers {
         charge_bytes: u64,
     ) -> bool {
         let own = self.users.get(write.user).copied().unwrap_or_default();
-        // Unless `fit` discards them, the tombstones that will end a leak need room too.
+        // Unless `fit` discards tombstones, keep room for those that deleting the user's keys would
+        // add.
         let tombstone_bytes = if account.fits_history { 0 } else { account.tombstone_quota_bytes };
         let coming_bytes = write.bytes
             + copies * self.in_flight.values().sum::<u64>()
@@ -217,10 +226,11 @@ impl QuotaUsers {
         let Some(lightest_bytes) = others.clone().min() else { return false };
         let is_heavy = own_bytes > lightest_bytes
             && !is_modest(own_bytes, others.fold(own_bytes, u64::max), u64::MAX);
-        // What lies below the target was not scarce, even if it was applied in the same batch.
+        // Count only the bytes above the target as taken, even if one batch has crossed the target.
         let limit = account.present_limit(Resource::Quota).expect("the quota is scarce");
         let gone_bytes = (limit.hard_bytes - limit.target_bytes).saturating_sub(room_bytes);
         let taken_bytes = own.added_while_scarce.lasting_bytes(account).min(gone_bytes);
+        // A user may take as much as it leaves, which is half of the room.
         is_heavy || taken_bytes + in_flight_bytes + charge_bytes > room_bytes
     }
 }

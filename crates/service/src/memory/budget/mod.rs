@@ -6,6 +6,8 @@
 //!
 //! Start at `Budget::reserve`. Memory is counted in *units* of 1 KiB. A `Limit` is a semaphore that
 //! serves clients in turn, and a `Grant` is an amount taken from one.
+//!
+//! `is_planted!` guards a deliberate bug that only tests can enable. It is false in production.
 
 mod reservation;
 

@@ -1,4 +1,10 @@
 //! `Reservation`, the memory that one message has taken from a budget and from its pool.
+//!
+//! A `Budget` limits the memory of one kind of message, in *units* of 1 KiB. Its *pool*, if it has
+//! one, is a second budget that all responses share. The `_own` methods leave the pool alone. A
+//! budget consists of fair semaphores (`Limit`), and a `Grant` is an amount taken from one. Every
+//! reservation takes from the limit `all`, and a large one also from `large`, so that large
+//! messages cannot fill the whole budget.
 
 use std::sync::Arc;
 
@@ -18,6 +24,7 @@ pub struct Reservation {
     pub(super) large: Option<Grant>,
     /// The matching reservation in the pool, if the budget takes from one.
     pub(super) pooled: Option<Box<Reservation>>,
+    /// False if the reservation bypasses the pool, because the pool already covers its data.
     pub(super) is_pooled: bool,
 }
 
@@ -86,6 +93,7 @@ impl Reservation {
     pub(super) fn try_resize_own(&mut self, bytes: usize) -> bool {
         let budget = &self.budget;
         let held = self.all.as_ref().map_or(0, Grant::amount);
+        // Before growing, update the budget's size, which depends on what other budgets use.
         if bytes > self.bytes() {
             budget.fit_to_total();
         }
@@ -112,6 +120,7 @@ impl Reservation {
         self.try_resize(bytes) || self.try_borrow(bytes)
     }
 
+    /// Tries to grow into the part of the budget that is kept for small messages.
     pub(super) fn try_borrow(&mut self, bytes: usize) -> bool {
         let budget = &self.budget;
         if !budget.has_reserve_for_small {
