@@ -1,4 +1,9 @@
-//! Plots the results as SVG.
+//! Plots the results of a fault experiment as SVG, for `Results::write`.
+//!
+//! A *run* injects one fault into one *target* (a system under test), while a client on each node
+//! increments a counter. An outage, or *silence*, is a time without a successful increment.
+//! `Run::others_silence_ms()[0]` is the longest one during the fault, at the nodes that were not
+//! hit.
 
 use load::charts::svg::{Area, COLOURS, beside_names, svg};
 use plotters::prelude::*;
@@ -93,6 +98,7 @@ fn times(run: &Run) -> (f64, f64, f64) {
 fn draw_successes(area: &Area<'_>, run: &Run) -> Drawn {
     let (begin, end, over) = times(run);
     let counts = run.nodes.iter().flat_map(|node| &node.by_tenth_of_second);
+    // The factor 10 converts a count per tenth of a second to a rate, and 11 adds 10% of headroom.
     let highest = f64::from(counts.copied().max().unwrap_or(1).max(1)) * 11.0;
     let names = (0..run.nodes.len()).map(|node| match run.victim == Some(node) {
         true => format!("node {} (hit)", node + 1),
@@ -125,7 +131,8 @@ fn draw_latencies(area: &Area<'_>, run: &Run) -> Drawn {
         .x_label_area_size(25)
         .y_label_area_size(45)
         .build_cartesian_2d(0.0..over, 0.0..CLASSES as f64)?;
-    // Each tick is the lower bound of a bucket.
+    // A *class* is a histogram bucket: 0 to 1 ms, 1 to 2 ms, 2 to 4 ms and so on. Each tick is the
+    // lower bound of a bucket.
     let class = |y: &f64| format!("{}", (1_u32 << (y.round() as u32)) / 2);
     let mut mesh = chart.configure_mesh();
     mesh.disable_mesh().y_labels(6).y_label_formatter(&class).draw()?;

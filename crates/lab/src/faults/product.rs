@@ -1,4 +1,7 @@
-//! Products that are described by a JSON file, so that testing them needs no code.
+//! Systems under test that are described by a JSON file, so that testing them needs no code.
+//!
+//! The *laboratory* (the `faults` module) runs a product on three simulated hosts, which are
+//! network namespaces, and injects faults. In its *playground*, the user injects them.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

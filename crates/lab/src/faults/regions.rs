@@ -1,4 +1,7 @@
 //! Latency in a cluster whose three nodes are far apart, as in section 3.2 of the CASPaxos paper.
+//!
+//! Each region is a simulated host whose packets to the others are delayed. `Regions::measure`
+//! starts a *target* (a system under test) on them, and runs clients against each region's node.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -37,8 +40,10 @@ pub struct Regions {
     measured: Vec<Measured>,
 }
 
+/// The results of one target. Each list has one `Sample` per region, in the order of `NAMES`.
 struct Measured {
     target: String,
+    /// The leader's region at the end, if the target has a leader.
     leader: Option<usize>,
     writes: Vec<Sample>,
     reads: Vec<Sample>,
@@ -78,12 +83,14 @@ struct Sample {
     errors: usize,
 }
 
-/// The round trip between two different regions.
+/// The round trip between two different regions. The pairs A-B, A-C and B-C have the indices 0, 1
+/// and 2, which is the sum of their regions' indices minus 1.
 fn between(round_trips: [Duration; 3], one: usize, other: usize) -> Duration {
     round_trips[one + other - 1]
 }
 
-/// The region of a host. No product has to move its leader, because the regions move instead.
+/// The region of a host. Regions are rotated so that whichever host leads is in `LEADERS_REGION`,
+/// and so no target has to support moving its leader.
 fn region_of(host: usize, leaders_host: usize) -> usize {
     (host + LEADERS_REGION - leaders_host) % 3
 }
@@ -111,10 +118,12 @@ impl Regions {
     ) -> Result<(), LabError> {
         target.version()?;
         let directory = directory.join("run");
+        // `false` gives the nodes the ordinary disk, not a small tmpfs each.
         let site = DeployedTarget::open(target, &self.hosts, &directory, false).await?;
         let leaders_host = leader(target.api(), &site.cluster).unwrap_or(LEADERS_REGION);
         self.leaders_host.store(leaders_host, Ordering::Relaxed);
         let mut urls = site.cluster.urls();
+        // Reorder the URLs from host order to region order.
         urls.rotate_right(region_of(0, leaders_host));
         let in_all = async |step, keys| {
             let regions = NAMES.iter().zip(&urls);
@@ -214,7 +223,8 @@ async fn sample(
         while Instant::now() < start + time || attempts.is_empty() {
             let began = Instant::now();
             let outcome = step.perform(&mut client, &key).await;
-            // An attempt that outlasts the others' has no rivals, and would hide starvation.
+            // Skip an attempt that ends after the measured period, unless it is the only one. It
+            // may have succeeded only because its rivals had stopped, which would hide starvation.
             if began >= start && (Instant::now() < start + time || attempts.is_empty()) {
                 attempts.push((outcome, began.elapsed()));
             }

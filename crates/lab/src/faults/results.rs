@@ -1,4 +1,8 @@
-//! The results of an experiment, and their tables: a row per target and a column per fault.
+//! The results of a fault experiment, and their tables: a row per target and a column per fault.
+//!
+//! A *run* injects one fault into one *target* (a system under test), while a client on each node
+//! increments a counter. The *victim* is the node that the fault hits, and a *silence* is a time
+//! without a successful increment.
 
 use std::fs;
 use std::path::Path;
@@ -166,6 +170,8 @@ impl Results {
         lines
     }
 
+    /// Formats the longest outage at the nodes that were not hit: its median and maximum over the
+    /// runs during the fault, and then after it.
     fn cell(&self, target: &str, fault: Fault) -> String {
         let silences = self.runs_of(target, fault).map(Run::others_silence_ms);
         let (during, after): (Vec<f64>, Vec<f64>) = silences.map(|[one, two]| (one, two)).unzip();
@@ -175,6 +181,8 @@ impl Results {
         }
     }
 
+    /// Formats each target's throughput, latency and resource use per node. Index 0 of `latency`
+    /// and `per_second` is the period before the fault.
     fn usage(&self) -> Vec<String> {
         let mut lines = vec![
             "| target | version | increments/s | p50 ms | p99 ms | processors | MiB written/s | MiB of memory |".to_owned(),

@@ -1,4 +1,8 @@
-//! One run: starts the clients, injects a fault, and computes the results.
+//! One run of a fault experiment: starts the clients, injects a fault, and computes the results.
+//!
+//! The *target* is the system under test, and the *victim* is the node that the fault hits. Each
+//! node has a client that increments a key of its own, which gives the rates and latencies. A
+//! second client increments keys that all nodes share, to expose results that are not linearizable.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -134,6 +138,7 @@ pub async fn run(
     Ok((result, record))
 }
 
+/// Picks the index of the node to hit. If there is no leader, as in CASPaxos, any node may be hit.
 fn choose(victim: Victim, leader: Option<usize>, nodes: usize) -> usize {
     let random = |is_meant: &dyn Fn(usize) -> bool| {
         (0..nodes).filter(|node| is_meant(*node)).choose(&mut rand::rng())
@@ -152,6 +157,7 @@ struct UsageSample {
     written_bytes: Option<u64>,
 }
 
+/// Reads the resource counters.
 fn taken(site: &mut DeployedTarget) -> UsageSample {
     let time = |node: &mut Node| node.processes().map(|it| it.processor_time()).sum();
     let processor_time = site.cluster.nodes.iter_mut().map(time).collect();
@@ -177,6 +183,7 @@ fn whole([before, _, after]: [Window; 3]) -> Window {
     Window { from: before.from, to: after.to }
 }
 
+/// Computes one node's results. `windows` are the periods before, during and after the fault.
 fn figures(record: &Record, node: usize, windows: [Window; 3], usage: Usage) -> NodeResults {
     let increments = record.increments_at(node);
     let milliseconds = |time: Duration| time.as_secs_f64() * 1e3;

@@ -1,4 +1,7 @@
 //! Computes rates, latencies and outage lengths from the times of successful increments.
+//!
+//! In a run of a fault experiment (`run.rs`), clients increment counters while a fault is injected.
+//! Each increment is a read and a conditional write.
 
 use std::time::Duration;
 
@@ -127,6 +130,7 @@ impl Increments {
         let mut counts = vec![[0; CLASSES]; tenths(window)];
         for increment in self.within(window) {
             let milliseconds = (increment.at - increment.called) / 1_000_000;
+            // The bit length is the bucket: 0 below 1 ms, 1 below 2 ms, 2 below 4 ms and so on.
             let class = (u64::BITS - milliseconds.leading_zeros()) as usize;
             if let Some(classes) = counts.get_mut(((increment.at - window.from) / TENTH) as usize) {
                 classes[class.min(CLASSES - 1)] += 1;

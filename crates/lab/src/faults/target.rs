@@ -1,4 +1,5 @@
-//! The systems under test. Each runs with its default settings, with one node per host.
+//! The systems under test in fault experiments. Each runs with its default settings, with one node
+//! per simulated host (a network namespace).
 
 use std::fmt;
 use std::path::Path;
@@ -96,6 +97,7 @@ impl Target {
             Target::Raft => Protocol::Raft,
         };
         let is_on_redis = *self == Target::CaspaxosRedis;
+        // The cluster file names the nodes `p1`, `p2` and so on, and their acceptors `a1`, `a2`.
         let mut file = cluster_file("lab", protocol, &addresses, BASE_PORT);
         for (number, address) in (1..).zip(&addresses) {
             let name = format!("p{number}");
@@ -119,6 +121,7 @@ impl Target {
         if is_on_redis {
             for ((node, host), number) in cluster.nodes.iter_mut().zip(hosts).zip(1..) {
                 let mut redis = in_directory(host.command("redis-server"));
+                // `Cluster::new` has generated this file from the acceptor's `storage`.
                 redis.arg(format!("deployment/a{number}/redis.conf"));
                 node.store = Some(Process::new(redis, &directory.join(format!("a{number}.log")))?);
             }

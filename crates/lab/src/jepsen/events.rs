@@ -1,6 +1,11 @@
 //! Builds a `History` from the events of a Jepsen history, which are EDN maps, by pairing each
 //! process's invocation with its completion. Anything that could change the checker's verdict is
 //! either interpreted or rejected.
+//!
+//! An event looks like `{:process 0, :type :invoke, :f :cas, :value ["x" [1 2]]}`, where `:f` is
+//! the operation's function; `mod.rs` describes the format. An event's position in the file serves
+//! as its time. In the checker's terms, an `Observation` is what a response revealed: whether the
+//! command succeeded (its `Verdict`), and the key's state (`Seen`) before and after it.
 
 use std::collections::{BTreeMap, HashMap};
 use std::mem::{Discriminant, discriminant};
@@ -31,11 +36,13 @@ pub(super) struct Reading {
     open: BTreeMap<Form, Invocation>,
     /// Client numbers for processes with names, in order of appearance.
     named: BTreeMap<Form, u64>,
+    /// Whether operations name a key, as decided by the first invocation.
     has_keys: Option<bool>,
     keys: Spellings,
     values: HashMap<Key, Spellings>,
     times: Order,
     indices: Order,
+    /// The number of events read so far.
     events: usize,
 }
 
@@ -67,6 +74,7 @@ impl Reading {
         };
         let map = map.clone().into_owned();
         let Edn::Map(fields) = &map else { return Err(invalid("expected a map", &map)) };
+        // The nemesis is Jepsen's fault injector. Skip its events, unless they operate on the data.
         if word(&map, "process") == Some("nemesis") && function(&map).is_err() {
             return Ok(());
         }
@@ -149,8 +157,7 @@ impl Reading {
             let values = self.values.entry(of.key.clone()).or_default();
             let value = |number| Seen { value: Some(number), ..Seen::default() };
             let after = value(values.bytes(&Edn::Int(sum))?);
-            // After the first increment, the previous value is unknown: the key may have been
-            // absent.
+            // If the sum is 1, the previous value is unknown: the key may have been 0 or absent.
             let before = match sum.checked_sub(1) {
                 None | Some(0) => Seen::default(),
                 Some(previous) => value(values.bytes(&Edn::Int(previous))?),
@@ -174,6 +181,8 @@ impl Reading {
 }
 
 impl Event {
+    /// Extracts an event's function, key and value. Without a `:key` field, a pair in `:value` is
+    /// `[key value]`, except for the plain `[old new]` of a `:cas`.
     fn of(map: &Form, has_key_field: bool) -> Result<Event, Invalid> {
         let f = function(map)?;
         let (key, value) = match (field(map, "key"), field(map, "value")) {
@@ -274,6 +283,7 @@ impl Order {
     }
 }
 
+/// Converts a `:time` or `:index` to an integer, in billionths so that fractions still compare.
 fn billionths(stamp: &Form) -> Option<i128> {
     match stamp {
         Edn::Int(number) => Some(i128::from(*number) * 1_000_000_000),

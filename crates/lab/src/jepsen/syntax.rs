@@ -1,4 +1,5 @@
-//! Parses the events of a history from EDN or JSON.
+//! Parses the events of a Jepsen history from EDN (Clojure's data notation) or JSON. JSON is
+//! converted to EDN, so that `events.rs` interprets both in the same way.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -20,6 +21,7 @@ pub(super) fn for_each_event(
         Edn::Vector(events) | Edn::List(events) => events.iter().try_for_each(&mut take),
         event => take(event),
     };
+    // The text is JSON if its first field name is a quoted string, and not an EDN keyword.
     if text.trim_start_matches(|c: char| c.is_whitespace() || "[{".contains(c)).starts_with('"') {
         return serde_json::Deserializer::from_str(text).into_iter().try_for_each(|form| {
             let Json(form) = form.map_err(|error| HistoryError::Unreadable {

@@ -1,4 +1,8 @@
 //! Kills and revives nodes, one at a time, and finds the leader.
+//!
+//! A dynamic *suite* (a test run of puts and gets) calls `disturb` once per round of requests. A
+//! kill is a simulated crash: the process stays up, so that its admin listener can revive it. A
+//! node's `killed_at` is that listener's URL, if the node may be killed.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -63,6 +67,7 @@ impl Chaos {
         match Operator::new(url).post("/chaos/kill", &json!({}), Self::REQUEST_TIMEOUT).await {
             Ok(_) => self.nodes.set_dead(Some(number)),
             Err(error) => {
+                // A node that rejected the request is alive. After any other error it may be dead.
                 if matches!(error, OperatorError::Refused { .. }) {
                     self.killed.set(None);
                 }

@@ -1,4 +1,8 @@
 //! A suite's client, which sends one request at a time to any live node.
+//!
+//! A *suite* (`perseus suite`) sends a fixed number of puts and gets to a running cluster, and
+//! checks the results. Every request goes into the history for the linearizability check, but only
+//! *counted* requests appear in the statistics. A *place* is an index into `Shared::keys`.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -42,6 +46,7 @@ pub(super) struct SuiteClient {
     shared: Rc<Shared>,
     connections: Vec<Connection>,
     random: SmallRng,
+    /// The number of values generated so far, which makes each put unique.
     values: u64,
     /// The indices of the keys that this client has written.
     written: BTreeSet<usize>,
@@ -153,7 +158,8 @@ impl SuiteClient {
         self.perform(place, Command::Get, Some(RequestKind::Get)).await;
     }
 
-    /// Runs one request with all its attempts, and records it.
+    /// Runs one request with all its attempts, and records it. It is counted unless `counted` is
+    /// `None`.
     async fn perform(
         &mut self,
         place: usize,
@@ -200,7 +206,8 @@ impl SuiteClient {
 
     async fn attempt(&mut self, node: usize, key: &Key, command: &Command) -> AttemptResult {
         let connection = &mut self.connections[node];
-        // `Global` suits any server: it only omits the index of a rejection, which suites ignore.
+        // `IndexOrder` says how the server numbers its changes. `Global` suits any server: it only
+        // omits the index of a rejection, which suites ignore.
         let answer = perform(connection, key, command, IndexOrder::Global).await;
         answer.map_or_else(|error| self.not_answered(error), AttemptResult::Seen)
     }
@@ -210,6 +217,7 @@ impl SuiteClient {
         match &error.kind {
             _ if error.is_unknown() => AttemptResult::InDoubt,
             ErrorKind::BadBody(_) | ErrorKind::IsDirectory => AttemptResult::InDoubt,
+            // Writes that may have arrived matched the first arm, so these are safe to retry.
             ErrorKind::Connect(_) | ErrorKind::Timeout(_) | ErrorKind::Closed(_) => {
                 AttemptResult::Refused { by_network: true }
             }

@@ -1,4 +1,9 @@
 //! Reads from the cluster file where the nodes are, and which of them may be killed.
+//!
+//! A *suite* (`perseus suite`) sends a fixed number of puts and gets to a running cluster, and
+//! checks the results. A *dynamic* suite also kills one node at a time, by asking its admin
+//! listener to simulate a crash. Each `Deployment` is one node's configuration, whose `chaos`
+//! setting permits that.
 
 use std::path::{Path, PathBuf};
 

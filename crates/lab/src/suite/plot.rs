@@ -1,4 +1,4 @@
-//! Plots the latency of each request.
+//! Plots the latency of each request of a suite, which is a test run of puts and gets.
 
 use std::time::Duration;
 

@@ -1,4 +1,9 @@
 //! Records the clients' requests, with their results and latencies.
+//!
+//! A *suite* (`perseus suite`) sends a fixed number of puts and gets to a running cluster, and
+//! checks the results. Its clients record each request with `call` and `close`, in a per-key
+//! `History` for the linearizability check. `count` also adds it to the statistics, which leave out
+//! the requests that prepare a run. A *dynamic* suite also kills and revives nodes.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

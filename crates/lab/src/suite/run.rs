@@ -1,4 +1,8 @@
 //! `Suite`: runs the clients round by round, reports the results, and cleans the cluster up.
+//!
+//! A *suite* (`perseus suite`) sends a fixed number of puts and gets to a running cluster, and
+//! checks the results. A *static* suite has one round, without faults. Each round of a *dynamic*
+//! suite kills a node or revives it, while the clients keep sending.
 
 use std::cell::{Ref, RefCell};
 use std::io::Write;
@@ -77,6 +81,8 @@ impl Suite {
         Ok(())
     }
 
+    /// Runs one round of a dynamic suite: the clients' requests and, concurrently, a kill or a
+    /// revival.
     async fn round(&mut self, number: usize) -> Result<Round, SuiteError> {
         let leader = self.chaos.leader().await;
         let first = self.recorder().samples().len();

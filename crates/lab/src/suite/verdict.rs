@@ -1,4 +1,4 @@
-//! Checks that the results that the clients saw are correct.
+//! Checks the results that the clients saw, at the end of a suite (a test run of puts and gets).
 
 use std::collections::BTreeMap;
 
@@ -35,8 +35,9 @@ pub struct SuiteVerdict {
 /// effect at any time. With several clients the last write is not known, so their gets are correct
 /// if the key's history is linearizable. Linearizability is checked in both cases.
 ///
-/// Indices rise with every change, but may have gaps: on Raft all keys share them, and on CASPaxos
-/// a new key starts above the indices of garbage-collected keys.
+/// A key's *index* is the version number in the responses. It rises with every change, but may have
+/// gaps: on Raft all keys share one counter, and on CASPaxos a new key starts above the indices of
+/// garbage-collected keys. `IndexOrder::Global` permits such gaps.
 pub fn judge(histories: &BTreeMap<Key, History>, clients: usize) -> SuiteVerdict {
     let (correct, faults) = (0, Vec::new());
     let mut verdict = SuiteVerdict { correct, linearizable: Linearizable::Yes, faults };

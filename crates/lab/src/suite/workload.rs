@@ -1,11 +1,11 @@
-//! The requests that a client sends, and their order.
+//! The requests that each client of a suite (a test run of puts and gets) sends, and their order.
 
 use std::str::FromStr;
 
 use rand::RngExt;
 use rand::rngs::SmallRng;
 
-/// A client's pattern of requests. N is the plan's `requests`.
+/// A client's pattern of requests. N is `SuitePlan::requests`, the count per client and round.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
 #[display(rename_all = "kebab-case")]
 pub enum Workload {
