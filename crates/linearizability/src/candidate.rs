@@ -1,6 +1,12 @@
 //! A `Candidate` is an operation on one key, with the facts that the search can derive from its
 //! command and its response beforehand: the value that it must have found, and the value that it
 //! may have written. A value of `None` means that the key is absent.
+//!
+//! The search (`search.rs`) looks for a linearization: an order of the operations that explains
+//! their responses. It uses these facts to abandon an order early. An `Observation` is what a
+//! response revealed, including its `Verdict`, which is `Done` unless a precondition failed. An
+//! *index* is the version number of a change. Values are interned, so `needs` and `makes` hold
+//! their numbers.
 
 use std::collections::HashMap;
 
@@ -33,7 +39,8 @@ pub struct Candidate<'a> {
     pub makes: Makes<usize>,
     /// The key's modified index after the operation, if the response showed it.
     pub after_index: Option<u64>,
-    /// The closest earlier operation with the same command, if both outcomes are unknown.
+    /// The closest earlier operation with the same command, if both outcomes are unknown. The two
+    /// are interchangeable, so the search tries this one only after its twin.
     pub twin: Option<usize>,
 }
 
@@ -134,6 +141,7 @@ fn made(command: &Command, seen: Option<&Observation>) -> Makes<Option<Bytes>> {
         | Command::Update(value)
         | Command::CompareAndSwap(_, value) => Makes::Value(Some(value.clone())),
         Command::Delete | Command::CompareAndDelete(_) => Makes::Value(None),
+        // This command stores a JSON pair of a version and a value, with the version incremented.
         Command::WriteVersion(pair) => {
             pair.next().map_or(Makes::Nothing, |next| Makes::Value(Some(next)))
         }

@@ -1,4 +1,9 @@
 //! Histories: the operations that clients invoked, their times, and their observed results.
+//!
+//! Tests record a `History`, and `check` compares it with a sequential model of each key. The
+//! model's state is a `Record`: the value, and the *indices* (version numbers) of the key's
+//! creation and of its last change. An `Outcome` is the model's full result, of which a response
+//! may reveal only a part.
 
 use std::collections::BTreeMap;
 use std::fmt;

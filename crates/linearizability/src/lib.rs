@@ -152,17 +152,20 @@ pub fn check_numbered(history: &History, order: IndexOrder) -> Result<(), CheckE
 
 /// A position on the search stack, with its untried moves.
 struct Frame {
-    /// The operation that led here, and the record before it.
+    /// The operation that led here, by its index in order of call time, and the record before it.
     came_by: Option<(usize, Record)>,
     /// The untried moves in reverse order, so that `pop` yields the next one.
     moves: Vec<Move>,
+    /// Whether the moves of operations with an unknown outcome are already listed, or ruled out.
     has_tried_unknown: bool,
 }
 
 struct Search<'a> {
     position: SearchState<'a>,
     frames: Vec<Frame>,
+    /// The hashes of the visited positions.
     entered: HashSet<u128>,
+    /// The report for the longest linearizable prefix so far.
     best: Option<Violation>,
 }
 
@@ -176,7 +179,9 @@ fn check_key(key: &Key, operations: &[&Operation], order: IndexOrder) -> Result<
     let total = position.open_count();
     let most = MAX_POSITIONS + total;
     let mut search = Search { position, frames: Vec::new(), entered: HashSet::new(), best: None };
+    // No operation leads to the initial position, and it is not a dead end.
     search.enter(None, false);
+    // An *open* operation has a known outcome, and is not yet in the order.
     while search.position.open_count() > 0 {
         if search.entered.len() > most {
             return Err(CheckError::GaveUp { key: key.clone(), positions: most });
