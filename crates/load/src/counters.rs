@@ -69,6 +69,7 @@ impl CounterClient {
     pub async fn iterate(&mut self) -> Iteration {
         let node = self.down.choose(Instant::now(), &mut self.rng);
         let key = increments::key_of(self.rng.random_range(1..=self.keys));
+        // "1" is the value with which an absent key is created.
         let iteration = count_up(&mut self.nodes[node], &key, "1", next_value).await;
         if iteration.as_ref().is_err_and(Failure::is_network) {
             self.down.failed(node, Instant::now());
@@ -77,8 +78,8 @@ impl CounterClient {
     }
 }
 
-/// The next value of a decimal integer, or of the `{"ver", "val"}` pair that clients of Gryadka JS
-/// store.
+/// The next value of a decimal integer, or of a `{"ver", "val"}` pair. Clients of Gryadka JS, the
+/// CASPaxos store whose API gryadka serves, write such pairs.
 fn next_value(stored: &str) -> Option<String> {
     if let Some(next) = increments::next_value(stored) {
         return Some(next);

@@ -2,6 +2,10 @@
 //!
 //! The `LoadGenerator` actor runs the clients as tasks on its own thread, and shares the counters
 //! with them. Its mailbox holds nothing but [`Stop`], so no message delays the per-second output.
+//!
+//! The plan's `LoadFormat` selects both the output and the workload. With `Counters`, clients race
+//! for shared keys on random nodes, and each *row* of results is a client. Otherwise
+//! (*increments*), each connection increments a key of its own on one node, and each row is a node.
 
 use std::cell::RefCell;
 use std::io;
@@ -30,6 +34,7 @@ pub struct LoadGenerator {
     clients: Vec<JoinHandle<()>>,
     /// For each node or client, whether its last second with any results had only failures.
     silent: Vec<bool>,
+    /// The writes of each row in each second, if the plan sets `keeps_seconds`.
     seconds: Vec<Vec<u64>>,
     output_error: Option<io::ErrorKind>,
     report: Option<oneshot::Sender<LoadReport>>,
@@ -132,6 +137,7 @@ impl LoadGenerator {
             self.print_second();
         }
         let next_second = Duration::from_secs(self.second + 1);
+        // After a late wake-up, keep going until every full second of the run has been printed.
         let has_passed = |duration| self.started.elapsed() >= duration && next_second > duration;
         let is_over = self.plan.duration.is_some_and(has_passed);
         if is_over || self.output_error.is_some() {

@@ -1,4 +1,7 @@
 //! One iteration of a workload, which is a read followed by a write, and its outcomes.
+//!
+//! The load generator's clients repeat `count_up` to increment a counter, and its summary counts
+//! the outcomes.
 
 use std::fmt;
 

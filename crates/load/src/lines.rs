@@ -1,4 +1,8 @@
-//! The per-second output, in the formats of the programs that this crate imitates, such as Perseus.
+//! The load generator's output: a header, and then one line per second. The formats imitate other
+//! programs, such as Rystsov's Perseus.
+//!
+//! `rows` holds one second's counts for each node or, in the `Counters` format, for each client. A
+//! row's `writes` are its successful iterations, each of which is a read and a write.
 
 use std::fmt::Write;
 
@@ -46,6 +50,7 @@ fn perseus_line(second: u64, rows: &[Counts], now: DateTime) -> String {
     let successes = rows.iter().map(|row| row.writes);
     let errors = rows.iter().map(Counts::errors);
     let mut line = tab_separated(second, successes.chain(errors));
+    // Remove the newline, to append the time.
     line.pop();
     line.push_str(&now.strftime("\t%Y/%m/%d %H:%M:%S\n").to_string());
     line

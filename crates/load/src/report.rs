@@ -1,4 +1,8 @@
-//! The results of a run, and their human-readable summary.
+//! The results of a load generator's run, and their human-readable summary.
+//!
+//! Clients repeat an *iteration*: a read of a counter, and a conditional write of its next value.
+//! `LoadFormat::Counters` is the *counters* workload, in which they race for shared keys. The other
+//! formats run *increments*, in which each client has a key of its own.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

@@ -1,4 +1,7 @@
 //! Accumulates the counts and latencies of a load run, with a row for each node or client.
+//!
+//! An *iteration* is a read of a counter and a conditional write of its next value. Each client
+//! runs `repeat`, and the `LoadGenerator` calls `take_second` for each line of its output.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -18,6 +21,7 @@ pub type SharedTally = Rc<RefCell<Tally>>;
 
 /// The histogram's upper bound in microseconds. Longer latencies are clamped to it.
 const LONGEST_US: u64 = 10 * 60 * 1_000_000;
+/// The histogram's precision, in significant decimal digits.
 const LATENCY_DIGITS: u8 = 3;
 
 /// Runs iterations until the future is dropped, and records them in `row` of the tally.
@@ -30,6 +34,7 @@ pub(super) async fn repeat(
         let started = Instant::now();
         let iteration = iterate().await;
         tally.borrow_mut().record(row, &iteration, started.elapsed());
+        // Pause, so that a client does not spin on a dead node. A timeout has already waited.
         if iteration.is_err_and(|failure| !failure.is_timeout()) {
             tokio::time::sleep(PAUSE_AFTER_ERROR).await;
         }

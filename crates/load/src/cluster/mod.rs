@@ -202,6 +202,7 @@ pub fn written_to_disk_of(directory: &Path) -> Option<u64> {
     let device = fs::metadata(directory).ok()?.dev();
     let (major, minor) = (rustix::fs::major(device), rustix::fs::minor(device));
     let statistics = fs::read_to_string(format!("/sys/dev/block/{major}:{minor}/stat")).ok()?;
+    // The seventh field counts the sectors written, in units of 512 bytes on any device.
     let sectors: u64 = statistics.split_whitespace().nth(6)?.parse().ok()?;
     Some(sectors * 512)
 }

@@ -1,4 +1,5 @@
-//! Runs and supervises a child process.
+//! Runs and supervises a child process, such as a server in a cluster that a test or a benchmark
+//! starts.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -22,6 +23,8 @@ pub struct Process {
 /// Returns a command whose program is killed when its standard input closes, so that it exits with
 /// this process even after a crash. gryadka nodes do that themselves with `--exit-with-stdin`.
 pub fn ends_with_stdin(program: impl AsRef<OsStr>) -> Command {
+    // A background shell waits for the end of the input on descriptor 3, and then kills the process
+    // group (`-$$`). The program replaces the main shell, and so keeps its PID.
     const GUARD: &str = r#"exec 3<&0; (read _ <&3; kill -KILL -$$) & exec "$@" </dev/null 3<&-"#;
     let mut shell = Command::new("/bin/sh");
     shell.args(["-c", GUARD, "sh"]).arg(program);

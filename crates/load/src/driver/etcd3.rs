@@ -1,4 +1,9 @@
 //! A client of etcd's v3 API, over its JSON gateway: the only API that newer versions have.
+//!
+//! The load generator and the fault experiments use it to increment counters. An `Observation` is
+//! what a response revealed, for the linearizability checker: whether the command succeeded, and
+//! the key's state (`Seen`) before and after it. A `Seen` value of `Some(None)` means an absent
+//! key. An *index* is an etcd revision.
 
 use std::time::Duration;
 
@@ -102,6 +107,7 @@ impl Etcd3 {
         })
     }
 
+    /// Posts a request. `is_change` marks an error as a write's, which may still have taken effect.
     async fn ask(&self, path: &str, body: &Value, is_change: bool) -> Result<Value, ClientError> {
         let failed = |kind| ClientError { endpoint: self.url.clone(), kind, mutation: is_change };
         let sending = self.client.post(format!("{}{path}", self.url)).send_json(body);

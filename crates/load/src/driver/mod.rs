@@ -87,14 +87,15 @@ impl Client {
         }
     }
 
-    /// Runs a command, without retries.
+    /// Runs a command, without retries, and returns what the response reveals about its outcome.
     pub async fn perform(
         &mut self,
         key: &Key,
         command: &Command,
     ) -> Result<Observation, ClientError> {
         match self {
-            // `Global` suits any server: it only discards a rejection's index, which is not needed.
+            // `IndexOrder` says how the server numbers its changes. `Global` suits any server: it
+            // only discards a rejection's index, which is not needed.
             Client::EtcdV2(connection) => {
                 perform(connection, key, command, IndexOrder::Global).await
             }

@@ -1,4 +1,9 @@
 //! A client of ZooKeeper.
+//!
+//! The load generator and the fault experiments use it to increment counters. An `Observation` is
+//! what a response revealed, for the linearizability checker: whether the command succeeded, and
+//! the key's state (`Seen`) before and after it. A `Seen` value of `Some(None)` means an absent
+//! key.
 
 use std::time::Duration;
 
