@@ -1,5 +1,10 @@
-//! Translates a CASPaxos acceptor. Registers keep their ballots, so a value that was not
-//! chosen is settled by the next proposer that reads it, as after any restart.
+//! Converts a CASPaxos acceptor from the first release (commit 900dea8) to the current format.
+//! Registers (the state of each key) keep their ballots, so a value that was not chosen is settled
+//! by the next proposer that reads it, as after any restart.
+//!
+//! An acceptor's `Fence` is the lowest *epoch* (configuration number) and *age* (garbage collection
+//! number) that it serves. Its *floor* bounds the ballot counters and indices of all collected
+//! registers. A *dead* register is a tombstone or holds only a promise, and so can be collected.
 
 use caspaxos::acceptor::Register;
 use caspaxos::{Age, Configuration, Epoch, Fence, Membership, RegisterValue, TombstoneFloor};
@@ -28,14 +33,16 @@ pub struct AcceptorMetadata {
     pub floor: TombstoneFloor,
     /// Not migrated, because only proposers with requests in flight need it.
     pub _collected: Vec<u64>,
+    /// Whether the acceptor was recorded as a member of the cluster.
     pub is_enrolled: bool,
 }
 
 impl AcceptorMetadata {
     /// Converts the metadata. `counter` is the highest ballot counter in the acceptor's registers.
     pub fn into_membership(self, cluster: &KnownCluster, counter: u64) -> Membership {
-        // 900dea8 enrolled acceptors at the first membership change. After that, one that is
-        // not enrolled has lost its data or was removed, and must not count toward a quorum.
+        // 900dea8 enrolled acceptors at the first membership change, which ends the initial epoch,
+        // `FOUNDING`. After that, an acceptor that is not enrolled has lost its data or was
+        // removed, and must not count toward a quorum. It gets a membership without a cluster.
         let is_initial = self.epoch == Epoch::FOUNDING && cluster.epoch() == Epoch::FOUNDING;
         let mut membership = Membership::new(Nonce(rand::random()));
         if !self.is_enrolled && !is_initial {
@@ -59,8 +66,9 @@ impl AcceptorMetadata {
     }
 }
 
-/// Rewrites the configuration register, which the next membership change compares byte for
-/// byte with the active configuration. Other values stay as they are.
+/// Rewrites the configuration register, the reserved key that holds the cluster's configuration.
+/// The next membership change compares it byte for byte with the active configuration. Other values
+/// stay as they are.
 pub fn convert_value(key: &[u8], value: &mut RegisterValue) -> Result<()> {
     if key == Key::configuration().as_str().as_bytes()
         && let Some(text) = &mut value.record.value

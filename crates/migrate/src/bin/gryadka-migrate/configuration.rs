@@ -1,5 +1,8 @@
-//! Reads the CASPaxos configurations of the first release (900dea8), and derives the cluster's
-//! epoch and acceptors from them.
+//! Reads the CASPaxos configurations of the first release (commit 900dea8), and derives the
+//! cluster's acceptors and its *epoch* (configuration number) from them.
+//!
+//! The migration runs on each host separately. `KnownCluster` merges what that host can read: the
+//! operator's files, such as a node's `Deployment`, and the configurations that were stored.
 
 use std::collections::BTreeMap;
 
@@ -15,10 +18,12 @@ pub struct OldConfiguration {
     epoch: Epoch,
     prepare: Quorum,
     accept: Quorum,
+    /// The accept quorums of earlier configurations, which may be the only holders of a value.
     held: Vec<Quorum>,
     places: BTreeMap<AcceptorId, Place>,
 }
 
+/// An acceptor's location: inside a node, or in a Redis server. A *transient* server may lose data.
 #[derive(Clone, Deserialize)]
 enum Place {
     Peer { url: String },
@@ -58,9 +63,11 @@ pub struct KnownCluster {
     pub id: ClusterId,
     /// The configuration of epoch 1, which 900dea8 did not store.
     pub initial: Option<Configuration>,
+    /// The configuration with the highest epoch seen so far.
     newest: Option<Configuration>,
     /// The Redis addresses from the operator's files. They override `stored`, as in a proposer.
     declared: BTreeMap<AcceptorId, RedisAddress>,
+    /// The Redis addresses from stored configurations.
     stored: BTreeMap<AcceptorId, RedisAddress>,
 }
 
@@ -76,6 +83,7 @@ impl KnownCluster {
         cluster
     }
 
+    /// Records the Redis acceptors among those that an operator's file lists.
     pub fn declare(&mut self, acceptors: Declared) {
         for (id, place) in acceptors {
             if let AcceptorLocation::Redis { storage, .. } = place {
@@ -119,6 +127,7 @@ impl KnownCluster {
     }
 }
 
+/// Builds the configuration of epoch 1 from a node's file. `None` if the node has no proposer.
 fn initial_configuration(node: &Deployment) -> Option<Configuration> {
     let proposer = node.actors.proposer.as_ref()?;
     let addresses = proposer.acceptors.iter().filter_map(|acceptor| {

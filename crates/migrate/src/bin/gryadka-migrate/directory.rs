@@ -1,4 +1,5 @@
-//! Migrates a node's store and `configuration.json` from the first release, 900dea8.
+//! Migrates a node's store and its proposer's `configuration.json` from the first release (commit
+//! 900dea8), whose storage engine is fjall.
 //!
 //! The new store is built in `store.migrating`, and nodes do not start while that exists.
 //! Then `store` becomes `store.900dea8` and the new store takes its place. An interrupted run
@@ -72,6 +73,7 @@ fn replace_store(data_dir: &Path, cluster: &KnownCluster) -> Result<String> {
         }
         (false, false) => return Err(NO_STORE.into()),
     };
+    // fjall holds this lock while a node of the old release is running.
     let _node_lock = lock(&old.join("lock"))?;
     let metadata = old.symlink_metadata()?;
     if !metadata.is_dir() || metadata.dev() != data_dir.metadata()?.dev() {
@@ -81,6 +83,7 @@ fn replace_store(data_dir: &Path, cluster: &KnownCluster) -> Result<String> {
         .into());
     }
     let built = build(old, &work, cluster);
+    // Between the two renames, `work` must stay: it marks the run as interrupted (see above).
     if built.is_err() && is_old {
         remove_work(data_dir)?;
     }
@@ -130,6 +133,7 @@ pub fn read_configuration(data_dir: &Path, cluster: &mut KnownCluster) -> Result
     Ok(data_dir.join(CONFIGURATION).try_exists()?)
 }
 
+/// Converts `configuration.json` if it is in the old format, and keeps a copy of the old file.
 pub fn migrate_configuration(data_dir: &Path, cluster: ClusterId) -> Result<()> {
     let (path, kept) = (data_dir.join(CONFIGURATION), data_dir.join(KEPT_CONFIGURATION));
     let Some(old) = old_configuration(&path)? else {

@@ -1,4 +1,4 @@
-//! Converts data of the first release (900dea8) to store format 5. Start at `Run`, below.
+//! Converts data of the first release (commit 900dea8) to store format 5. Start at `Run`, below.
 //!
 //! Each member is translated on its own, with its promises, votes and uncommitted entries, so
 //! to the protocols a migration is a restart of all nodes. The tool never decides which value
@@ -122,6 +122,8 @@ impl Run {
         Ok(())
     }
 
+    /// Migrates a data directory without a node's file. It may hold only a proposer's
+    /// configuration. If it holds nothing, `migrate_store` reports the missing store.
     fn directory(&self, path: &Path) -> Result<()> {
         let mut cluster = KnownCluster::new(self.id, None);
         let has_configuration = directory::read_configuration(path, &mut cluster)?;
@@ -134,6 +136,7 @@ impl Run {
     /// Migrates one node and its Redis acceptors. `declared` is the cluster file's list, if any,
     /// which includes spare acceptors.
     fn node(&mut self, node: &Deployment, declared: configuration::Declared) -> Result<()> {
+        // The old data is in the first release's default directory, and must be moved first.
         if let Some(misplaced @ OldData::Misplaced { .. }) = node.old_data() {
             return Err(misplaced.into());
         }
@@ -148,6 +151,7 @@ impl Run {
             return Ok(());
         }
         directory::migrate_configuration(path, self.id)?;
+        // Acceptors in Redis have no node of their own, so they are migrated with their proposers.
         redis_server::discover(&node.cluster, &mut cluster);
         for acceptor in cluster.redis_acceptors() {
             if !self.servers.insert((node.cluster.clone(), acceptor.clone())) {

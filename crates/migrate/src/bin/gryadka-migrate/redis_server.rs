@@ -1,4 +1,6 @@
-//! Migrates an acceptor in a running Redis server.
+//! Migrates a CASPaxos acceptor in a running Redis server from the first release (commit 900dea8).
+//! Each *register* (a key's promise and accepted value) is the hash `r:KEY`, and the acceptor's
+//! metadata is the hash `standing`.
 //!
 //! Both releases use the same key names, so the old data is copied to the names of a cluster
 //! called `NAME-900dea8` and converted in place, in three steps:
@@ -28,6 +30,7 @@ const PAGE_KEYS: usize = 64;
 const SERVER_TIMEOUT: Duration = Duration::from_secs(60);
 /// The name of the Redis hash with the acceptor's metadata, such as its epoch and configuration.
 const STANDING: &str = "standing";
+/// The field of the metadata that marks an unfinished migration.
 const MIGRATING: &str = "migrating";
 const CONCURRENT_CHANGE: &str =
     "another process changed the server; stop all nodes and run this again";
@@ -65,6 +68,7 @@ struct Server {
 
 impl Server {
     fn connect(name: &str, acceptor: &RedisAcceptor) -> Result<Server> {
+        // `false` is `is_transient`, which would permit a server that may lose writes.
         let store = RedisStore::new(acceptor.address.clone(), name, &acceptor.id, false);
         let connection = store.raw_connection()?;
         let (live, kept) = (format!("gryadka:{{{name}}}:"), format!("gryadka:{{{name}-900dea8}}:"));
@@ -99,6 +103,8 @@ impl Server {
         if !fields.contains_key(MIGRATING) {
             self.begin(&fields)?;
         }
+        // `index` lists the keys with an accepted value. `dead` lists the keys without a live
+        // value, which includes those that have only a promise.
         let (registers, accepted_counter) = self.convert_set("index")?;
         let (_, dead_counter) = self.convert_set("dead")?;
         let standing = self.old_standing()?;
@@ -110,6 +116,7 @@ impl Server {
         Ok(format!("migrated {summary}; the old data is under {}*", self.kept))
     }
 
+    /// Step 1 of the migration. It first checks that the old metadata can be parsed.
     fn begin(&mut self, fields: &Hash) -> Result<()> {
         parse_standing(fields)?;
         let kept = self.kept(STANDING);
@@ -119,7 +126,8 @@ impl Server {
         let mut writes = pipe();
         writes.cmd("HSET").arg(&kept).arg(fields);
         writes.cmd("HSET").arg(self.live(STANDING)).arg((MIGRATING, "yes"));
-        // An acceptor rejects proposers whose age is below its own, so `u64::MAX` rejects them all.
+        // An acceptor rejects proposers whose *age* (garbage collection number) is below its own,
+        // so `u64::MAX` rejects them all.
         writes.arg("age").arg(digits(u64::MAX));
         writes.arg("collected").arg(encode(&CollectedKeys::default()));
         self.commit(&mut writes)
@@ -224,7 +232,8 @@ fn parse_standing(fields: &Hash) -> Result<AcceptorMetadata> {
     })
 }
 
-/// The fields that the Lua scripts of the `store` crate read.
+/// The new metadata, as the Lua scripts of the `acceptor-store` crate read it. An acceptor that is
+/// not a member gets only its nonce, the random ID of its store.
 fn new_fields(id: &AcceptorId, membership: &Membership) -> Result<Vec<(&'static str, Vec<u8>)>> {
     let mut fields = vec![("nonce", digits(membership.nonce.0))];
     let Some(cluster) = membership.cluster else { return Ok(fields) };
@@ -247,6 +256,7 @@ fn new_fields(id: &AcceptorId, membership: &Membership) -> Result<Vec<(&'static 
     Ok(fields)
 }
 
+/// Pads a number to 20 digits, because the scripts compare numbers as text.
 fn digits(number: u64) -> Vec<u8> {
     format!("{number:020}").into()
 }

@@ -1,4 +1,6 @@
-//! Translates a Raft replica: its vote, its applied state and every entry of its Raft log.
+//! Converts a Raft replica from the first release (commit 900dea8) to the current format: its vote,
+//! its applied state and every entry of its Raft log. The new format adds each member's *nonce*, an
+//! ID that distinguishes its store from a replacement.
 //!
 //! An entry converts to the same bytes on every host, so the log matching property holds and
 //! the next leader commits or truncates the tail. The types mirror the postcard layouts of
@@ -19,7 +21,8 @@ use crate::source::Source;
 use crate::target::Target;
 
 const META: &str = "raft_meta";
-/// The key of a dummy row, which 900dea8 wrote to make fjall release its journals. It is skipped.
+/// The key of a dummy row, which 900dea8 wrote to make its storage engine, fjall, release its
+/// journals. It is skipped.
 const JOURNAL_MARK: &[u8] = b"\xff\xff";
 
 #[derive(Serialize, Deserialize)]
@@ -28,6 +31,7 @@ struct LogId {
     index: u64,
 }
 
+/// A Raft log entry. `R` and `N` are the request and node types of one of the two releases.
 #[derive(Serialize, Deserialize)]
 struct Entry<R, N> {
     log_id: LogId,
@@ -48,6 +52,7 @@ struct Membership<N> {
     nodes: BTreeMap<ReplicaId, N>,
 }
 
+/// What a member announces about itself when it starts, with a `Publish` request.
 #[derive(Serialize, Deserialize)]
 struct Profile {
     name: String,
@@ -117,6 +122,7 @@ pub fn convert(source: &Source, target: &mut Target, cluster: ClusterId) -> Resu
     }
     // Record the cluster only in a store with history. An empty store may replace a lost one.
     if has_history {
+        // The record also has room for the nonces of the cluster's initial members.
         let no_founders = BTreeMap::<ReplicaId, Nonce>::new();
         target.put(Space::Meta, b"cluster", encode(&(cluster, no_founders)))?;
         target.put(Space::Meta, b"nonce", encode(&nonce(cluster, id.parse()?)))?;
@@ -124,6 +130,7 @@ pub fn convert(source: &Source, target: &mut Target, cluster: ClusterId) -> Resu
     Ok(Some(format!("replica {id} ({rows} rows, {entries} Raft log entries)")))
 }
 
+/// Reads one named value of the replica's metadata.
 fn fact<T: DeserializeOwned>(source: &Source, name: &str) -> Result<Option<T>> {
     source.get(META, name)?.map(|bytes| decode(&bytes)).transpose().context(name)
 }
@@ -162,8 +169,8 @@ fn convert_state(source: &Source, target: &mut Target) -> Result<u64> {
     Ok(rows)
 }
 
-/// Derives a migrated store's nonce, the ID that distinguishes it from a replacement store. Every
-/// host can compute it, so the others detect a member's lost disk even at the first start.
+/// Derives a migrated store's nonce. Every host can compute it, so the others detect a member's
+/// lost disk even at the first start.
 fn nonce(cluster: ClusterId, id: ReplicaId) -> Nonce {
     Nonce(xxh3_64_with_seed(&id.to_be_bytes(), cluster.number()))
 }

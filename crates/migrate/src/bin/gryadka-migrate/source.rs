@@ -1,5 +1,6 @@
-//! Reads a store of release 900dea8. fjall truncates journals and compacts tables when it
-//! opens a database, so it only ever gets a copy.
+//! Reads a store of the first release (commit 900dea8), for its migration. That store is a database
+//! of fjall, an LSM-tree engine with named *keyspaces* and write-ahead *journals*. fjall truncates
+//! journals and compacts tables when it opens a database, so it only ever gets a copy.
 
 use std::fs::{self, File};
 use std::io::{Read, Seek, SeekFrom};
@@ -63,7 +64,8 @@ impl Source {
         Ok(())
     }
 
-    /// The cluster name and the member id that a keyspace records for a role.
+    /// The cluster name and the member ID that the keyspace `name` records for a role, which is
+    /// `acceptor` or `replica`.
     pub fn owner(&self, name: &str, role: &str) -> Result<(String, String)> {
         let text = |key: &str| -> Result<String> {
             let value = self.get(name, key)?.ok_or_else(|| format!("{name}: {key} is missing"))?;
@@ -87,6 +89,7 @@ fn check_discarded(journal: &Path, kept_bytes: u64) -> Result<()> {
     file.seek(SeekFrom::Start(kept_bytes))?;
     let mut rest = Vec::new();
     file.read_to_end(&mut rest)?;
+    // Trailing zeros are unused space, and not a write.
     let last = rest.chunks(ZEROS.len()).rposition(|block| *block != ZEROS[..block.len()]);
     let Some(last) = last else { return Ok(()) };
     rest.truncate((last + 1) * ZEROS.len());
