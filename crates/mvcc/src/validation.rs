@@ -10,7 +10,7 @@ use etcd_proto::{Code, Compare, Error, PutRequest, RangeRequest, RequestOp, TxnR
 
 use crate::key_range::Span;
 
-/// The size limit of an encoded write request.
+/// The default size limit of an encoded write request: 1.5 MiB, as in etcd.
 pub const MAX_REQUEST_BYTES: usize = 3 << 19;
 /// The deepest nesting, well within the recursion limit of the protobuf decoder.
 const MAX_TXN_DEPTH: usize = 32;
@@ -26,7 +26,8 @@ pub struct RequestLimits {
 }
 
 impl RequestLimits {
-    /// etcd's default limits. Replicas below feature level 4 reject any larger request.
+    /// etcd's default limits. Replicas reject any larger request while the cluster's *feature
+    /// level* (the format version that all members support) is below 4.
     pub const DEFAULT: Self = RequestLimits { bytes: MAX_REQUEST_BYTES, ops: 128 };
     /// The highest configurable limits. The rows of such a request still fit into one commit.
     pub const HIGHEST: Self = RequestLimits { bytes: 10 << 20, ops: 1 << 16 };
@@ -54,7 +55,8 @@ impl RequestLimits {
     }
 }
 
-/// The lists of a transaction, which may still be encoded.
+/// The comparisons and the two branches of a transaction. It is a trait so that a request can be
+/// checked while it is still encoded.
 pub trait TxnLists {
     /// The number of comparisons, and of the operations in each branch.
     fn lengths(&self) -> Result<[usize; 3], Error>;
@@ -91,6 +93,7 @@ pub fn check_put(put: &PutRequest) -> Result<(), Error> {
     (!put.ignore_lease || put.lease == 0).ok_or(Error::LeaseProvided)
 }
 
+/// The most key ranges that `txn` compares or deletes, whichever branches it takes.
 fn max_scans(txn: &TxnRequest) -> usize {
     let scans = |request: &Request| match request {
         Request::RequestDeleteRange(delete) => usize::from(!delete.range_end.is_empty()),
@@ -128,6 +131,7 @@ pub fn check_operation(
     operation: &RequestOp,
     nested: impl FnOnce(&TxnRequest) -> Result<(), Error>,
 ) -> Result<(), Error> {
+    // etcd reports an empty operation as a missing key.
     match operation.request.as_ref().ok_or(Error::KeyNotFound)? {
         Request::RequestRange(range) => check_range(range),
         Request::RequestPut(put) => check_put(put),
@@ -160,6 +164,8 @@ struct Footprint<'a> {
 type Edge<'a> = (&'a [u8], bool);
 
 impl<'a> Footprint<'a> {
+    /// Collects a branch's writes in etcd's order: deletions, nested transactions, and then puts.
+    /// Each put is checked only against what was collected before it.
     fn of(branch: &'a [RequestOp]) -> Result<Self, Error> {
         let mut all = Footprint::default();
         for request in requests(branch) {

@@ -1,4 +1,8 @@
-//! Changes of users and roles, with etcd's rules and its order of errors.
+//! Changes to etcd's users and roles, with etcd's rules and its order of errors. Each replica
+//! applies them from the Raft log.
+//!
+//! The *auth revision* counts these changes. A user's *epoch* is the auth revision at which its
+//! password was set, so a new epoch invalidates the user's tokens.
 
 use bytes::Bytes;
 use etcd_proto::{
@@ -72,10 +76,12 @@ impl AuthCommand {
 }
 
 impl Auth {
-    /// Applies a change. After an error, nothing has changed.
+    /// Applies a change. After an error, nothing has changed. The arms that return early leave the
+    /// auth revision as it is.
     pub(crate) fn apply(&mut self, change: &AuthChange) -> Result<(), Error> {
         let epoch = self.revision() + 1;
         match change {
+            // For this variant, `self` is the staged set of users and roles, not the active one.
             AuthChange::Stage(data) => return self.add(data.clone()),
             AuthChange::SetEnabled(true) => {
                 self.require_root_user()?;
@@ -134,6 +140,7 @@ impl Auth {
         self.account(str::from_utf8(&user.name).unwrap_or_default())
     }
 
+    /// Rejects a change that would remove root's access (`is_affected`) while authentication is on.
     fn protect_root(&self, is_affected: bool) -> Result<(), Error> {
         (!(self.is_enabled() && is_affected)).ok_or(Error::InvalidAuthManagement)
     }

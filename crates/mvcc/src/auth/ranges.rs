@@ -1,4 +1,8 @@
-//! Unions of key ranges.
+//! Unions of key ranges, for permission checks. Each role has a set of readable and a set of
+//! writable `Ranges`, and `cover` decides whether a user's roles together permit a request.
+//!
+//! In etcd's notation, a range is a `key` and an exclusive `range_end`. An empty end means only
+//! `key`, and the end `\0` means all keys from `key` on.
 
 use etcd_proto::Permission;
 
@@ -28,11 +32,13 @@ impl End {
 pub struct Ranges(Vec<(Vec<u8>, End)>);
 
 impl Ranges {
+    /// Merges the ranges of `permissions`.
     pub(crate) fn union<'a>(permissions: impl Iterator<Item = &'a Permission>) -> Self {
         let mut ranges: Vec<_> = permissions
             .map(|it| (first(&it.key).to_vec(), End::of(&it.key, &it.range_end)))
             .collect();
         ranges.sort();
+        // `dedup_by` drops the later of two joined ranges, so the earlier one takes the higher end.
         ranges.dedup_by(|(start, end), (_, previous_end)| {
             let is_joined = *previous_end >= End::Before(start.clone());
             if is_joined && *end > *previous_end {
@@ -63,6 +69,8 @@ pub fn cover<'a>(sets: impl Iterator<Item = &'a Ranges> + Clone, key: &[u8], end
         return reached.is_some();
     }
     let needed = End::of(key, end);
+    // Hop from the end of one range to a range that contains that end, until there is a gap or the
+    // needed end is reached.
     while let Some(bound @ End::Before(next)) = reached
         && *bound < needed
     {

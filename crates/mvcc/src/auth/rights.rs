@@ -1,4 +1,7 @@
 //! Permission checks: a principal may access a key range only if its roles cover all of it.
+//!
+//! `Auth::rights` looks a principal up among etcd's users and roles, and `Rights` then checks each
+//! request. An empty `range_end` means a single key.
 
 use etcd_proto::request_op::Request;
 use etcd_proto::{DeleteRangeRequest, Error, PutRequest, TxnRequest};
@@ -74,7 +77,8 @@ impl<'a> Rights<'a> {
         self.check(|role| &role.writable, key, range_end)
     }
 
-    /// Checks a transaction's comparisons and both branches. Adds its puts' leases to `leases`.
+    /// Checks a transaction's comparisons and both branches. Adds its puts' leases to `leases`, for
+    /// which the caller must then require write access to all attached keys.
     pub fn check_txn(self, txn: &TxnRequest, leases: &mut Vec<i64>) -> Result<(), Error> {
         if self.is_root {
             return Ok(());

@@ -1,4 +1,5 @@
-//! Users and roles in memory, and their limits.
+//! etcd's users and roles in memory, and their size limits. `change.rs` changes them as the Raft
+//! log is applied, and `rights.rs` checks requests against them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,7 +14,7 @@ use super::ranges::Ranges;
 /// The name of the user that must exist, and of the role that may do everything.
 pub const ROOT: &str = "root";
 
-/// The longest user or role name. It is limited because a name is part of a row key.
+/// The longest user or role name. It is limited because a name is part of a key in the store.
 const MAX_NAME_BYTES: usize = 1000;
 /// The largest user or role, so that each fits into one command of a restore.
 const MAX_ENTRY_BYTES: usize = 1 << 20;
@@ -28,6 +29,7 @@ pub struct Auth {
     pub(super) header: Header,
     pub(super) users: BTreeMap<String, Arc<UserEntry>>,
     pub(super) roles: BTreeMap<String, Arc<IndexedRole>>,
+    /// The sum of `size` over all users and roles, which `MAX_TOTAL_BYTES` limits.
     pub(super) size_bytes: usize,
 }
 
@@ -66,6 +68,7 @@ impl UserEntry {
     }
 }
 
+/// A role, with its permissions merged into sorted ranges for fast checks.
 pub(super) struct IndexedRole {
     pub(super) role: Role,
     pub(super) readable: Ranges,
@@ -74,6 +77,7 @@ pub(super) struct IndexedRole {
 
 impl IndexedRole {
     fn new(role: Role) -> Self {
+        // A permission is read, write or both, so all but the write-only ones allow reading.
         let without = |other: Type| {
             Ranges::union(role.key_permission.iter().filter(|it| it.perm_type() != other))
         };

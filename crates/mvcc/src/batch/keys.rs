@@ -1,4 +1,9 @@
-//! Puts, deletions and transactions.
+//! Applies etcd's puts, deletions and transactions, as part of a `Batch` of Raft log entries.
+//!
+//! Each change updates the index in memory, appends a *row* (an entry for the store), and emits
+//! watch events. `self.next` is its `Position`: the new revision, and the change's number within
+//! it. `output.base` is the revision before the command. A transaction's reads do not run here: the
+//! response is built later, from the history.
 
 use bytes::Bytes;
 use etcd_proto::event::EventType;
@@ -30,6 +35,7 @@ impl<R: Rows> Batch<'_, R> {
     pub(super) fn txn(&mut self, txn: &TxnRequest, output: &mut Output) -> Result<(), Error> {
         // Use no read budget: replicas scan different numbers of keys, but must all agree.
         let plan = Plan::new(txn, &mut self.query(usize::MAX), output.base)?;
+        // Check every operation before the first change, because nothing can be rolled back.
         let mut rewritten_bytes = 0;
         for operation in &plan.operations {
             if let Request::RequestPut(put) = operation {
@@ -96,6 +102,8 @@ impl<R: Rows> Batch<'_, R> {
         if count == 0 {
             return Ok(0);
         }
+        // If the events would be too large, the batch drops them all, and watchers read the
+        // history.
         self.changes.events.take_if(|_| count * ITEM_BYTES > MAX_EVENT_BYTES);
         let mut keys = self.machine.index.deleted_from(span, at, &[]);
         while self.changes.events.is_some()

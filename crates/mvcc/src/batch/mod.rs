@@ -1,6 +1,7 @@
-//! `Batch` applies commands. Each is fully checked before its first change, so none is rolled back.
-//! The caller runs `Batch::apply` for each command, and commits the *rows* (entries of the
-//! underlying store) that `finish` returns. Read this file first, then `batch/dispatch.rs`.
+//! `Batch` applies committed commands to the etcd v3 keyspace, whose in-memory state is the
+//! `Machine`. Each is fully checked before its first change, so none is rolled back. The caller
+//! runs `Batch::apply` for each command, and commits the *rows* (entries of the underlying store)
+//! that `finish` returns. Read this file first, then `batch/dispatch.rs`.
 
 mod access;
 mod dispatch;
@@ -27,17 +28,23 @@ const ROW_BYTES: usize = 32;
 pub struct Batch<'a, R> {
     pub(crate) machine: &'a mut Machine,
     rows: Pending<R>,
+    /// The revision numbers and other counters at the start of the batch.
     before: Meta,
+    /// The users, roles and alarms at the start of the batch.
     controls_before: Controls,
-    /// The position of the current command's next change.
+    /// The position of the current command's next change: a revision, and a number within it.
     next: Position,
     row_bytes: usize,
     event_bytes: usize,
+    /// The writes of the rows that record the wall-clock times of revisions.
     time_rows: Vec<RowWrite>,
+    /// The watch events and other changes to publish after the commit. Its `events` are `None` once
+    /// they have been dropped as too large.
     changes: Changes,
 }
 
-/// Committed rows, and the history that a batch has appended to them.
+/// Committed rows, and the history rows that a batch has appended, so that its later commands can
+/// read them. History rows are keyed by position, so `history` is sorted.
 struct Pending<R> {
     committed: R,
     history: Vec<RowWrite>,

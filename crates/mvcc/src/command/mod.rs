@@ -1,5 +1,5 @@
-//! The commands that change the v3 keyspace, and their validation. A [`Proposal`] is a command's
-//! encoding for the Raft log, and an [`Output`] is its result.
+//! The commands that change the etcd v3 keyspace, and their validation. A [`Proposal`] is a
+//! command's encoding for the Raft log, and an [`Output`] is its result.
 
 mod cost;
 mod output;
@@ -158,6 +158,7 @@ impl Command {
     }
 
     /// Estimates the command's memory cost, which is lower if `lease_of` finds that its keys exist.
+    /// `Effect::Frees` stands for any command that adds no data.
     pub fn cost(&self, lease_of: LeaseOf) -> Cost {
         match self {
             Command::Put(put) => cost::of_put(put, lease_of),

@@ -3,6 +3,10 @@
 //! The encoding may start with extra protobuf fields, in this order: the *principal* (the user who
 //! sent it), a *tag* by which its proposer recognizes it, and the `OVERSIZED` marker of a command
 //! that exceeds the default request limits.
+//!
+//! Those fields are added and inspected as raw bytes, without decoding the command. A protobuf
+//! *key* is the field number shifted left by three bits, combined with the wire type: 0 for a
+//! varint, 1 for 64 bits, and 2 for a message.
 
 use bytes::Bytes;
 use etcd_proto::request_op::Request;
@@ -29,6 +33,7 @@ const CONTROL_KEYS: [u8; 2] = [11 << 3 | 2, 12 << 3 | 2];
 const TIME_KEY: [u8; 2] = [0x80, 1];
 const FLOOR_KEY: [u8; 2] = [0x88, 1];
 
+/// Decodes the command of a proposal, and skips the extra fields as unknown.
 #[derive(Message)]
 struct Envelope {
     #[prost(oneof = "Command", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 16, 17")]
@@ -113,7 +118,7 @@ impl Proposal {
         self.split().1.strip_prefix(&[TAG_KEY])?.first_chunk().copied().map(u64::from_le_bytes)
     }
 
-    /// Whether it exceeds the default limits, so that older releases would reject it.
+    /// Whether it exceeds the default limits, so that members of older releases would reject it.
     pub fn is_oversized(&self) -> bool {
         self.untagged().starts_with(&OVERSIZED)
     }

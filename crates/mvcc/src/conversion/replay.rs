@@ -2,6 +2,9 @@
 //!
 //! etcd may have acknowledged these requests, so its rules decide whether they take effect. If one
 //! of our own limits would reject a request, the whole replay fails.
+//!
+//! `seed.rs` first converts etcd's database into *rows* (entries of our store). The *tail* is the
+//! requests in etcd's write-ahead log that the database does not include yet.
 
 use std::sync::Arc;
 
@@ -36,6 +39,7 @@ impl Logged {
             // etcd's limits may have been higher.
             None | Some(Error::TooManyOps | Error::RequestTooLarge) => {}
             Some(Error::TxnTooDeep | Error::TooManyNestedOps | Error::TooManyScans) => {}
+            // etcd rejects an invalid lease grant too, so `apply` skips it.
             Some(_) if matches!(self.command, Command::Grant(_)) => {}
             Some(error) => return Err(error),
         }
@@ -69,16 +73,19 @@ impl Replay {
     /// Returns the rows to commit before the next request; none if etcd rejected this one.
     pub fn apply(&mut self, rows: impl Rows, request: &Logged) -> Result<Vec<RowWrite>, Error> {
         request.check()?;
+        // `false`: watch events need no previous values.
         let (mut batch, command) = (Batch::new(&mut self.0, rows, false), &request.command);
         if matches!(command, Command::Grant(_)) && Proposal::new(command).is_err() {
             return Ok(Vec::new());
         }
+        // The etcd release is unknown, so fail if only older releases would admit the request.
         let admitted = batch.admit_as_etcd(request, true);
         if admitted.is_err() && batch.admit_as_etcd(request, false).is_ok() {
             let why = "whether its user may do this depends on etcd's patch release";
             return Err(Error::new(Code::FailedPrecondition, why));
         }
-        // Such an error comes from our own limits, not from etcd's rules.
+        // `Error::Other` comes from our own limits. Any other error is one of etcd's, which means
+        // that etcd rejected the request too.
         if let Err(error @ Error::Other(..)) = admitted.and_then(|()| batch.execute(command)) {
             return Err(error);
         }
@@ -123,10 +130,12 @@ impl<R: Rows> Batch<'_, R> {
     }
 }
 
+/// The operations in both branches of a transaction, without descending into nested ones.
 fn outermost(txn: &TxnRequest) -> impl Iterator<Item = &Request> {
     requests(&txn.success).chain(requests(&txn.failure))
 }
 
+/// Checks a transaction's permissions as older etcd releases do.
 fn check_outermost(rights: Rights, txn: &TxnRequest) -> Result<(), Error> {
     txn.compare.iter().try_for_each(|it| rights.check_read(&it.key, &it.range_end))?;
     outermost(txn).try_for_each(|request| match request {

@@ -1,4 +1,8 @@
 //! Converts etcd's history into the *rows* (store entries) of a new keyspace, for a migration.
+//!
+//! A `Record` is one change of one key, and has version 0 if it is a deletion. Each member converts
+//! its own copy of etcd's data, so the members compare *digests* (hashes) before they serve. A
+//! digest is a wrapping sum of row hashes, so that a row can be subtracted again.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -27,7 +31,7 @@ pub struct Digests {
 }
 
 impl Digests {
-    /// Makes `all` follow `writes`, before they are committed to `rows`. So a change counts the same
+    /// Updates `all` for `writes`, before they are committed to `rows`. So a change counts the same
     /// whether it was in etcd's database or is replayed from its log, if it leaves the same rows.
     pub fn follow(&mut self, rows: &dyn Rows, writes: &[RowWrite]) -> Result<(), Error> {
         let digest = |row: &RowWrite| if row.1.is_some() { digest_of(row) } else { 0 };
@@ -40,14 +44,18 @@ impl Digests {
     }
 }
 
-/// Builds a keyspace from etcd's records, in order. They may include compacted leftovers.
+/// Builds a keyspace from etcd's records, in order. They may include versions from before the
+/// compacted revision that etcd has not removed yet, so that part of the history may have gaps.
 pub struct Seed {
     meta: Meta,
     /// The version of each live key and the digest of its row, by the hash of the key.
     live: HashMap<u128, (i64, u64)>,
+    /// The sum of the digests in `live`.
     live_digest: u64,
+    /// The part of `Digests::all` that the records so far contribute.
     digest: u64,
     recent: BTreeMap<u64, u64>,
+    /// The number of dummy puts so far; see `placeholder`.
     placeholders: u32,
 }
 
@@ -104,6 +112,7 @@ impl Seed {
             self.live_digest = self.live_digest.wrapping_add(digest);
             self.live.insert(name, (version, digest));
         } else if previous.is_none() && revision < compacted {
+            // This compacted deletion has nothing to delete, and no watcher can read it.
             return Ok(());
         } else if previous.is_none() {
             rows.push(self.placeholder(&key));

@@ -1,4 +1,6 @@
-//! Counts the keys that a range had at a position in history, without reading each key.
+//! Counts the keys that a range had at a *position* in history (a revision, and a change's number
+//! within it), without reading each key. An etcd range response needs that count even if it returns
+//! only a few keys.
 //!
 //! A tree divides the keyspace into subranges. Each node has the number of live keys in its
 //! subrange, and a short log of earlier values of that number, which is longer in larger nodes.
@@ -26,6 +28,7 @@ type Bound = SmallVec<u8, 24>;
 /// A tree node for a subrange, which ends where the next one begins. The root covers all keys.
 #[derive(Default)]
 pub struct Counts {
+    /// The lower bound of the subrange, inclusive.
     first: Bound,
     live: usize,
     /// The node's latest changes, oldest first, each with the value of `live` before it.
@@ -49,7 +52,7 @@ pub struct Transition<'a> {
 pub struct Tally {
     /// The number of live keys outside the `uncounted` spans.
     pub count: usize,
-    /// The keys and ends of the spans that must be scanned, in order.
+    /// The start and end of each range that must be scanned, in order, in the notation of `Span`.
     pub uncounted: Vec<(Bound, Bound)>,
 }
 
@@ -62,7 +65,8 @@ impl Counts {
         }
     }
 
-    /// Counts the keys that were live just before a position.
+    /// Counts the keys that were live just before a position. A `Span` with an empty end is a
+    /// single key, and one with the end of `Span::ALL` has no upper bound.
     pub(crate) fn tally(&self, span: Span, before: Position) -> Tally {
         let mut tally = Tally::default();
         match span.end {
@@ -86,6 +90,7 @@ impl Counts {
         self.children.iter_mut().for_each(|child| child.compact(floor));
     }
 
+    /// Creates a parent of `children`, with an empty log.
     fn over(children: Vec<Counts>, forgotten: Position) -> Counts {
         let (first, live) = (children[0].first.clone(), children.iter().map(|it| it.live).sum());
         Counts { first, live, changes: VecDeque::new(), forgotten, children }
@@ -99,6 +104,7 @@ impl Counts {
     /// Applies a transition to this node, and returns its upper half if it was split.
     fn update(&mut self, transition: &Transition) -> Option<Counts> {
         let position = transition.position;
+        // A range deletion has many transitions at one position, and only the first is logged.
         if self.changes.back().is_none_or(|(latest, _)| *latest < position) {
             while self.changes.len() >= MIN_CHANGES + self.live / KEYS_PER_CHANGE {
                 self.forgotten = self.changes.pop_front().map_or(self.forgotten, |it| it.0);
@@ -123,10 +129,12 @@ impl Counts {
             None => return None,
         };
         self.live -= upper.live;
+        // The log counted both halves, so it is useless after the split.
         (self.changes, self.forgotten) = (VecDeque::new(), position);
         Some(upper)
     }
 
+    /// The number of live keys just before `position`; `None` if the log does not reach that far.
     fn live_before(&self, position: Position) -> Option<usize> {
         let seen = self.changes.partition_point(|(at, _)| *at < position);
         (self.forgotten < position).then(|| self.changes.get(seen).map_or(self.live, |it| it.1))

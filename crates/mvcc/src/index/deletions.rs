@@ -3,6 +3,10 @@
 //! The index records a deletion's keys in chunks, called *parts*. Deleting must work even when
 //! memory is short, so a *dense* part, where a large share of adjacent keys was deleted, keeps only
 //! its first and last key. The keys between them are found again by their tombstones in the index.
+//!
+//! Watchers and `prev_kv` responses need the deleted keys. A deletion is known by its `Position`:
+//! its revision, and its number within that revision. A `Span` with an empty end is a single key,
+//! which needs no parts.
 
 use std::sync::Arc;
 
@@ -20,12 +24,15 @@ const MAX_SPREAD: usize = 4;
 
 impl Part {
     fn new(keys: &[Key], index: &Index) -> Part {
+        // The part is dense if skipping `MAX_SPREAD` index keys per deleted key passes its last
+        // key.
         let is_dense = keys.len() >= MIN_DENSE_KEYS && {
             let mut cursor = index.keys.cursor(&keys[0]);
             cursor.skip(MAX_SPREAD * keys.len());
             cursor.key().is_none_or(|key| key > &keys[keys.len() - 1][..])
         };
         let mut part = Part { keys: KeyList::default(), is_dense };
+        // For a dense part, this step visits only the first and the last key.
         keys.iter()
             .step_by(if is_dense { keys.len() - 1 } else { 1 })
             .for_each(|key| part.keys.push(key));
@@ -91,6 +98,7 @@ impl SharedIndex {
         {
             let mut index = self.write();
             for key in &chunk {
+                // A version with default attributes is a tombstone.
                 index.push(key, position, |_| Attributes::default());
             }
             count += chunk.len();

@@ -1,4 +1,5 @@
-//! The leases in memory, and the keys that are attached to them.
+//! etcd's leases in memory, and the keys that are attached to them. They are part of the `Index`,
+//! which the applied commands update. `lease/lessor.rs` decides when a lease expires.
 
 use kv::packed::{PrefixMap, Table};
 
@@ -26,6 +27,7 @@ fn attachment(id: i64, key: &[u8]) -> Vec<u8> {
 
 #[derive(Default)]
 pub struct Leases {
+    /// A compact sorted table with four integers per lease, as in `unpack`. The first is the key.
     table: Table<1, 4>,
     /// The set of attached keys. Each entry is a lease's ID followed by one of its live keys.
     attachments: PrefixMap,

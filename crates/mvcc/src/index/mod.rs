@@ -1,5 +1,10 @@
-//! The versions of all keys and the leases, in memory. One writer and many readers share them;
-//! none holds the lock for more than a chunk of keys, or while it reads a row.
+//! The in-memory index of the etcd v3 keyspace: the versions of all keys, and the leases. One
+//! writer and many readers share it; none holds the lock for more than a chunk of keys, or while it
+//! reads a *row* (an entry of the store, which holds a value).
+//!
+//! Each version has a `Position`: its revision, and its number within that revision. A deletion
+//! adds a *tombstone* version, and a key is *live* if its latest version is not one. `work::count`
+//! only lets unit tests measure the cost of an operation.
 //!
 //! Deleted keys stay until compaction, but a scan can skip them. So a deletion, or a read of
 //! the current revision, does not pay for the keys that were deleted before it.
@@ -53,6 +58,7 @@ fn weight(key: &[u8]) -> u64 {
 pub struct Index {
     /// All keys, each with its encoded latest version ([`Latest`]).
     pub keys: PrefixMap,
+    /// All other versions of the keys.
     pub older: OlderVersions,
     /// The number of live keys in each key range, now and at recent positions in history.
     pub counts: Counts,
@@ -66,6 +72,7 @@ pub struct Index {
     pub key_weight: u64,
     pub live_key_weight: u64,
     pub leases: Leases,
+    /// The wall-clock times of revisions.
     pub times: Times,
     pub version_count: u64,
     /// The approximate stored size of all versions, as the sum of [`Version::size_bytes`].
@@ -107,6 +114,7 @@ impl Index {
             latest = self
                 .older
                 .supersede(previous, Version { position, attributes: next(old.attributes) });
+            // The flag marks the entry as a tombstone, which `live_cursor` skips.
             (latest.encode(&mut buffer), !latest.version.is_live())
         });
         let new = latest.version;
@@ -179,6 +187,7 @@ impl SharedIndex {
         self.0.write().expect("nothing panics while it holds the lock")
     }
 
+    /// The version of `key` just before a position; `None` if the key did not exist then.
     pub fn get(&self, key: &[u8], before: Position) -> Option<Version> {
         self.read().versions(key)?.live_before(before)
     }
@@ -245,8 +254,10 @@ impl Scan<'_> {
         mut visit: impl FnMut(&[u8], Versions) -> bool,
     ) -> Option<usize> {
         let (from, index) = (self.next.take()?, self.index.read());
+        // Deleted keys matter only if some key was deleted at or after `since`.
         let has_deleted = index.last_deletion >= self.since;
         let mut count = 0;
+        // An empty end means a single key.
         if self.span.end.is_empty() {
             if let Some(versions) = index.versions(&from)
                 && (has_deleted || versions.latest.version.is_live())

@@ -15,6 +15,7 @@ use crate::rows::{RowWrite, Rows, TIMES, corrupt, keys};
 const MAX_MARKS: usize = if cfg!(test) { 3 } else { 1024 };
 
 /// The stored times of revisions, oldest first. The last may be for a revision not yet written.
+/// Each record has two integers: the revision, which is its key, and the time.
 #[derive(Default)]
 pub struct Times(Table<1, 2>);
 

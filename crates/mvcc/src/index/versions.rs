@@ -1,4 +1,6 @@
-//! The compact in-memory encoding of the versions of a key.
+//! The compact in-memory encoding of the versions of an etcd key. A `Version` has no value, only
+//! its `Position` (its revision, and its number `sub` within that revision) and etcd's attributes.
+//! A *tombstone* marks a deletion, and has the `version` attribute 0.
 //!
 //! The latest version is stored with the key. The older versions of all keys share one table,
 //! ordered by the key's `HistoryId` and then by position, so that adjacent entries compress well.
@@ -48,6 +50,7 @@ fn key_of(history: HistoryId, position: Position) -> [u64; 3] {
     [history, position.revision as u64, position.sub.into()]
 }
 
+/// Flattens a version. The fields that are often zero come last, where `Latest::encode` omits them.
 fn pack(history: HistoryId, Version { position, attributes }: Version) -> Record {
     let [history, revision, sub] = key_of(history, position);
     let Attributes { create_revision, mod_revision, version, lease, value_bytes } = attributes;
@@ -84,6 +87,7 @@ fn unpack([_, revision, sub, version, value_bytes, created, lease, modified]: Re
 /// The versions of all keys except each key's latest.
 #[derive(Default)]
 pub struct OlderVersions {
+    /// Sorted `Record`s, whose first three fields (`key_of`) are the key.
     table: Table<3, 8>,
     last_id: HistoryId,
 }

@@ -10,6 +10,9 @@
 //! outage with the time that it had when the outage began. Elections do not restart TTLs. A new
 //! leader briefly spares leases that have just expired (the *grace period*), but these delays do
 //! not add up, so repeated elections do not keep abandoned leases alive.
+//!
+//! The caller runs `round` in a loop, proposes what it returns, and sleeps for `pause`.
+//! `is_planted!` guards deliberate bugs, which only tests can turn on.
 
 use std::time::Duration;
 

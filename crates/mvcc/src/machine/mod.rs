@@ -1,4 +1,12 @@
-//! `Machine`, the writer's state, and `ReadView`, the point-in-time view that it gives to readers.
+//! `Machine`, the writer's state of the etcd v3 keyspace, and `ReadView`, the point-in-time view
+//! (or *moment*) that it gives to readers.
+//!
+//! Every change is stored as a *row* at a `Position`: its revision, and its number within that
+//! revision. `Machine::load` rebuilds the in-memory index from the rows. A compaction command only
+//! raises the compacted revision. Each replica later *reclaims* the obsolete rows, which is the
+//! *physical compaction*.
+//!
+//! `is_planted!` guards deliberate bugs, which only tests can turn on.
 
 pub(crate) mod alarms;
 pub(crate) mod changes;
@@ -55,7 +63,10 @@ pub struct Status {
     pub txns: u64,
     /// Leases that expired.
     pub expired_leases: u64,
+    /// The next write gets a revision above this one. An import or a recovery raises it, with
+    /// `Command::Floor`.
     floor: i64,
+    /// How many revisions `Command::Floor` has skipped.
     skipped: i64,
 }
 
@@ -64,6 +75,7 @@ impl Status {
     /// to keep. Revisions that `Command::Floor` skipped were never used, so the target is lowered
     /// by their number. While the kept range includes such a gap, more may be kept than requested.
     pub fn discount_skipped(&self, revision: i64) -> i64 {
+        // Until the next write, the current revision has not jumped over the latest gap.
         let pending = (self.floor - self.revision).max(0);
         match revision <= self.floor {
             true => revision - (self.skipped - pending),
@@ -121,6 +133,7 @@ impl fmt::Debug for ReadView {
 pub struct Machine {
     pub(crate) index: SharedIndex,
     pub(crate) meta: Meta,
+    /// The users, roles and alarms.
     pub(crate) controls: Controls,
     /// Only the counts of operations are kept here.
     pub(crate) counters: Status,
@@ -130,6 +143,7 @@ pub struct Machine {
     reclaimed: i64,
     /// Where the next physical compaction starts: earlier changes have no obsolete rows left.
     reclaims_from: Position,
+    /// The physical compaction in progress.
     pass: Option<Pass>,
 }
 
@@ -160,6 +174,7 @@ impl Machine {
         let mut reclaims_from = Position::after(meta.revision);
         for stored in history(rows, Position::default()..reclaims_from) {
             let stored = stored?;
+            // The first change that makes an earlier version obsolete is where reclaiming starts.
             let mut supersedes = true;
             match stored.change()? {
                 Change::Put { key, attributes } => {

@@ -6,6 +6,10 @@
 //!
 //! Only a later change of its key makes a version obsolete. So a pass visits only the keys that
 //! have changed since the revision of the previous pass.
+//!
+//! `Machine::reclaim` runs a pass in bounded steps, between batches of commands. A `Position` is a
+//! revision and a change's number (`sub`) within it. `is_planted!` guards deliberate bugs, which
+//! only tests can turn on.
 
 use bytes::Bytes;
 use etcd_proto::Error;
@@ -29,10 +33,10 @@ pub struct Pass {
     pub revision: i64,
     /// Whether the values of keys deleted at `revision` are left for a later pass to remove.
     pub keeps_values: bool,
-    /// Where the search for changed keys continues.
+    /// Where the search for changed keys continues; `None` once the obsolete puts are removed.
     next_change: Option<Position>,
     changed: Changed,
-    /// Where the search for deletions continues.
+    /// Where the search for deletions continues; `None` once the pass is done.
     next_position: Option<Position>,
 }
 
@@ -62,6 +66,7 @@ impl Pass {
         self.next_position.is_none()
     }
 
+    /// Does one bounded step: updates the index, and returns the row writes to commit.
     pub fn step(&mut self, index: &SharedIndex, rows: &dyn Rows) -> Result<Vec<RowWrite>, Error> {
         let mut step = Step { keeps_values: self.keeps_values, ..Step::default() };
         if let Some(from) = self.next_change {
@@ -89,6 +94,7 @@ impl Step {
         mut from: Position,
         revision: i64,
     ) -> Result<Option<Position>, Error> {
+        // Warn readers that versions before `revision` may be missing from here on.
         {
             let floor = &mut index.write().floor;
             *floor = revision.max(*floor);
@@ -144,6 +150,8 @@ impl Step {
             if self.is_full() {
                 return false;
             }
+            // A tombstone's row is left to `remove_deletions`. A put's row key includes the value's
+            // size, so stripping the value removes the row and writes another.
             if oldest.is_live() {
                 self.bytes += key.len();
                 self.writes.push((oldest.row(key), None));

@@ -1,5 +1,9 @@
-//! Reads a range in chunks (*parts*), all at one revision. Each part scans only its own keys, so
-//! the entire read takes linear time, and nothing is held between two parts.
+//! Reads a range in chunks (*parts*), all at one revision, for etcd's `RangeStream` method. Each
+//! part scans only its own keys, so the entire read takes linear time, and nothing is held between
+//! two parts.
+//!
+//! A `Query` reads the in-memory index and the stored values, and *charges* the size and the work
+//! to the request's budget. `before` is the first position in history that the read does not see.
 
 use etcd_proto::range_request::{SortOrder, SortTarget};
 use etcd_proto::{Code, Error, RangeRequest, RangeResponse, ResponseHeader};
@@ -74,6 +78,7 @@ impl Reader {
             if (part.kvs.len() as i64) < wanted {
                 return Ok((part, Some(RangeCursor { rest, began_at: Some(began_at), count })));
             }
+            // The limit is reached, but etcd's `count` includes the keys beyond it.
             part.more = !rest.count_only;
             count += query.range(&RangeRequest { count_only: true, ..rest }, before)?.count;
         }

@@ -1,7 +1,10 @@
-//! Hashes of the readable history, which do not depend on how far physical compaction has got.
+//! Hashes of the readable history, by which replicas detect that their data differs. They do not
+//! depend on *physical compaction*, the removal of obsolete *rows* (stored changes), which each
+//! replica does at its own pace.
 //!
-//! A hash covers the keys at the compacted revision and all later changes. HashKV returns it, and
-//! the members' daily comparison also covers the index of live keys.
+//! A hash covers the keys at the compacted revision and all later changes. etcd's HashKV method
+//! returns it, and the members' daily comparison also covers the in-memory index of live keys. A
+//! `Position` is a revision and a change's number within it.
 
 use etcd_proto::{Error, HashKvResponse, ResponseHeader};
 use xxhash_rust::xxh3::Xxh3;
@@ -15,7 +18,8 @@ use crate::rows::{Change, Meta, Position, Version, pages, values, visit_history}
 /// The order in which a hash reads the history. Only hashes of the same order are comparable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HashOrder {
-    /// By key, which takes a disk read for each version. Feature levels below 7 use it.
+    /// By key, which takes a disk read for each version. Clusters whose *feature level* (the format
+    /// version that all members support) is below 7 use it.
     Key,
     /// By revision, as the values lie on disk.
     Revision,
@@ -45,7 +49,7 @@ impl Reader {
     ) -> Result<(), Error> {
         let meta = Meta::load(self.query().rows)?;
         self.feed(order, meta.compacted, meta.revision, is_wanted, update)?;
-        // The order of keys has covered the index already.
+        // `HashOrder::Key` reads through the index, so it has covered the index already.
         if order == HashOrder::Revision {
             let end = Position::after(meta.revision);
             let live = self.query().index.scan(Span::ALL, end).select(|it| it.live_before(end));
@@ -72,7 +76,8 @@ impl Reader {
     }
 
     /// Feeds the versions that are live at revision `from`, and all later changes up to `to`. The
-    /// deletions at `from` are left out, because members that come from etcd may differ in them.
+    /// deletions at `from` are left out, because members whose data was converted from etcd may
+    /// differ in them.
     fn feed_by_revision(
         &self,
         from: i64,
@@ -98,6 +103,8 @@ impl Reader {
         is_wanted().ok_or(Error::Stopped)
     }
 
+    /// Feeds each key's version from before revision `from`, if it is still live at `from`, and
+    /// then the key's changes in `from..=to`.
     fn feed_by_key(
         &self,
         from: i64,

@@ -1,4 +1,5 @@
-//! Past events, for watchers that lag.
+//! Reads past events from the store, a page at a time, for etcd watchers that lag. A `Position` is
+//! a revision and a change's number within it.
 //!
 //! There are two ways to find the changes of a range. The *rows* (the stored changes) are in
 //! revision order, but include all other keys. The in-memory index can be limited to the range, but
@@ -109,6 +110,8 @@ impl Reader {
     ) -> Result<History, Error> {
         (from >= self.compacted()).ok_or(Error::Compacted)?;
         let (mut query, mut events, mut last) = (self.query(), EventBatch::default(), from);
+        // Each event is charged to the query's budget, so the page is full once that falls below
+        // this.
         let full_below = query.budget_bytes.saturating_sub(max_bytes);
         let mut end = found.revisions.end.min(self.revision() + 1).max(from);
         let first = found.changes.partition_point(|(_, it)| it.position.revision < from);
@@ -130,6 +133,8 @@ impl Reader {
 struct Collector {
     found: Found,
     max_bytes: usize,
+    /// The request's memory budget. A page may exceed `max_bytes` to finish a revision, but not
+    /// this.
     budget_bytes: usize,
 }
 
@@ -201,6 +206,8 @@ impl Heads {
         Heads { changes: Vec::new(), end, page_count, trim_count: 2 * page_count, bytes: 0 }
     }
 
+    /// Records a key's first change from `start` on. When trimming, the earliest `page_count`
+    /// changes already fill a page, so `end` drops to just after their last revision.
     fn add(&mut self, key: &[u8], versions: Versions, start: Position) {
         let next = versions.since(start).next();
         let Some(next) = next.filter(|version| version.position < self.end) else { return };

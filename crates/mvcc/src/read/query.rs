@@ -90,7 +90,8 @@ impl Query<'_> {
         Ok(key_value(Bytes::copy_from_slice(key), version.attributes, value))
     }
 
-    /// The version that an event shows as `prev_kv`: the key as of the preceding revision.
+    /// The version that an event shows as `prev_kv`: the key as of the preceding revision. A put
+    /// that created the key (`created == modified`) has none.
     pub(crate) fn previous(&self, key: &[u8], created: i64, modified: i64) -> Option<Version> {
         (created != modified).then(|| self.index.get(key, Position::start_of(modified))).flatten()
     }
@@ -139,6 +140,7 @@ impl Query<'_> {
         let wanted = limit.saturating_add(1);
         let mut sorted_values = None;
         let (mut found, count) = if range.count_only {
+            // No keys are wanted and no values returned, so this only counts.
             self.find(range, before, 0, 0)?
         } else if order == Order::BY_KEY {
             self.find(range, before, wanted, if range.keys_only { 0 } else { limit })?
@@ -219,7 +221,8 @@ impl Query<'_> {
         Ok((found, count as i64))
     }
 
-    /// How many keys of a span are live just before a position.
+    /// How many keys of a span are live just before a position. The index's tree of counts covers
+    /// most of the span, and only the rest is scanned.
     fn count(&mut self, span: Span, before: Position) -> Result<usize, Error> {
         let Tally { mut count, uncounted } = self.index.read().counts.tally(span, before);
         for (key, end) in &uncounted {

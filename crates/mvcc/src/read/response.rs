@@ -1,4 +1,10 @@
-//! Builds the responses to v3 requests from the history. Their headers carry only the revision.
+//! Builds the responses to etcd v3 requests from the history. Their headers carry only the
+//! revision.
+//!
+//! Applying a write yields only a small `Output`: the revisions before (`base`) and after it, the
+//! branches taken, and the number of keys deleted. The node that the client asked rebuilds the full
+//! response with `Replay`, so large responses do not occupy the writer. A `Position` is a revision
+//! and a change's number (`sub`) within it.
 
 use std::slice::Iter;
 
@@ -108,6 +114,7 @@ fn set_values(txn: &mut TxnResponse, values: &mut std::vec::IntoIter<Bytes>) {
 /// Rebuilds an applied command's response, by reading from history what each operation saw.
 struct Replay<'a> {
     query: Query<'a>,
+    /// Whether this reader's view includes the command. If not, no keys can be read for it.
     is_applied: bool,
     /// The position of the command's next change.
     next: Position,
@@ -171,7 +178,8 @@ impl Replay<'_> {
             return Err(Error::new(Code::Unavailable, "this member has fallen behind"));
         }
         let result = read(&mut self.query);
-        // Checked afterwards, because compaction may remove versions during the read.
+        // `floor` is the revision up to which compaction may have removed versions. It is checked
+        // afterwards, because it may rise during the read.
         if before.revision <= self.query.index.read().floor {
             return Err(Error::Compacted);
         }

@@ -2,6 +2,10 @@
 //!
 //! A `Timeline` exports it in two parts: the older versions that were still live at the compacted
 //! revision, and then every change from that revision on.
+//!
+//! Our store differs from etcd's: it has one *row* per change, at a `Position` (a revision and a
+//! number within it). So the row of a range deletion expands to a record for each deleted key. An
+//! imported key's row has a new position, but keeps its original `mod_revision`.
 
 use std::cell::Cell;
 use std::ops::Range;
@@ -53,8 +57,8 @@ impl Reader {
     }
 }
 
-/// Takes a record's revision, its number in that revision and its pair, and returns whether it
-/// wants more.
+/// Takes a record's revision, its number in that revision and its key-value pair, and returns
+/// whether to continue.
 pub type RecordVisitor<'a> = dyn FnMut(i64, u32, KeyValueRef) -> bool + 'a;
 
 impl Timeline<'_> {
@@ -80,7 +84,8 @@ impl Timeline<'_> {
                 .all(|key| record(position.revision, KeyValueRef { key: &key, ..<_>::default() })),
         };
         let (mut kept, start) = (self.kept().peekable(), Position::start_of(self.compacted));
-        // The kept rows are mostly adjacent, so one pass takes as many of them as it can.
+        // First come the older versions that the compaction kept. Their rows are mostly adjacent,
+        // so one pass takes as many of them as it can.
         while let Some(&first) = kept.peek().filter(|_| goes_on.get()) {
             let mut passed_rows = 0;
             self.visit_changes(first..start, with_values, &mut |position, change, value| {
@@ -100,6 +105,7 @@ impl Timeline<'_> {
                     false => wanted > position && passed_rows < NEAR_ROWS,
                 })
             })?;
+            // If the pass did not even find its first row, a later compaction has removed it.
             (kept.peek() != Some(&first)).ok_or(Error::Compacted)?;
         }
         if !goes_on.get() {

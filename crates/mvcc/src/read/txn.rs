@@ -1,4 +1,8 @@
-//! Evaluates a transaction's comparisons, to decide what it does before it changes anything.
+//! Evaluates an etcd transaction's comparisons, to decide what it does before it changes anything.
+//!
+//! Both the writer and read-only transactions build a `Plan`. Its *path* is the chosen branch of
+//! the transaction, and of each transaction nested in that branch. The `Query` gives access to the
+//! keys, and limits the work.
 
 use std::cmp::Ordering;
 
@@ -30,6 +34,7 @@ pub struct Plan<'a> {
 }
 
 impl<'a> Plan<'a> {
+    /// Evaluates `txn` against the state at `revision`.
     pub fn new(txn: &'a TxnRequest, query: &mut Query, revision: i64) -> Result<Self, Error> {
         let mut plan = Plan::default();
         plan.add(txn, query, Position::after(revision))?;
@@ -104,6 +109,8 @@ pub fn branch(txn: &TxnRequest, succeeded: bool) -> impl Iterator<Item = &Reques
     requests(if succeeded { &txn.success } else { &txn.failure })
 }
 
+/// Whether a comparison holds for one key. The default `Version` stands for an absent key, whose
+/// numbers are all 0 and for which every comparison of values fails.
 fn holds_for(
     compare: &Compare,
     query: &mut Query,

@@ -1,4 +1,7 @@
-//! Adds up the space that each child of a prefix takes. It reads only the index.
+//! Adds up the space that each child of a prefix takes, like `du` for keys that are paths. It
+//! serves gryadka's `History/Usage` method, and reads only the in-memory index.
+//!
+//! A key's current version counts as live bytes, and its other readable versions as history bytes.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -22,7 +25,8 @@ impl Reader {
         let (index, mut tally) = (self.query().index, Tally::default());
         let mut scan = index.scan(Span::new(key, end), start);
         while !scan.is_done() {
-            // One key may have any number of versions, so they count towards the chunk too.
+            // The index is locked for one chunk at a time. One key may have any number of versions,
+            // so they count toward the chunk too, and an `unfinished` key continues below.
             let (mut budget, mut unfinished) = (CHUNK_KEYS, None);
             scan.visit_while(|key, versions| {
                 let live = versions.live_before(now).map(|it| it.position);

@@ -1,4 +1,9 @@
-//! The history rows, one for each change, and the functions that read them and their values.
+//! The history *rows* (entries of the store), one for each change of the etcd v3 keyspace, and the
+//! functions that read them.
+//!
+//! A row's key is the byte `HISTORY`, the `Position` in big-endian, and the encoded `Change`. Its
+//! value is the value of a put. The store keeps row keys in memory, so listing the changes in
+//! revision order normally reads nothing from disk.
 
 use std::ops::Range;
 
@@ -8,7 +13,9 @@ use serde::{Deserialize, Serialize, Serializer};
 
 use super::{HISTORY, PAGE_ROWS, RowWrite, Rows, corrupt, keys, read};
 
+/// The part of a row key before the `Change`: `HISTORY`, the revision and `sub`.
 const PREFIX_BYTES: usize = 1 + 8 + 4;
+/// A `Change` that would make the row key longer than this goes at the front of the value instead.
 const MAX_ROW_KEY_BYTES: usize = 1024;
 /// The approximate size of a version, apart from its key and value.
 const VERSION_BYTES: usize = 64;
@@ -34,6 +41,7 @@ impl Position {
         Self::start_of(revision + 1)
     }
 
+    /// The start of the row key at this position.
     pub(crate) fn prefix(self) -> Vec<u8> {
         let mut row = Vec::with_capacity(128);
         row.push(HISTORY);
@@ -42,6 +50,7 @@ impl Position {
         row
     }
 
+    /// Parses the position from a row key.
     pub fn of(row: &[u8]) -> Option<Self> {
         let (revision, rest) = row.get(1..)?.split_first_chunk()?;
         let sub = u32::from_be_bytes(*rest.first_chunk()?);
@@ -78,6 +87,7 @@ fn as_bytes<S: Serializer>(key: &&[u8], serializer: S) -> Result<S::Ok, S::Error
 }
 
 impl Change<'_> {
+    /// Returns the row that stores this change.
     pub fn write(self, position: Position, value: Bytes) -> RowWrite {
         let row = postcard::serialize_with_flavor(&self, position.prefix());
         let mut row = row.expect("it encodes to memory");
@@ -111,6 +121,7 @@ impl Version {
         Change::Put { key, attributes: self.attributes }.write(self.position, value)
     }
 
+    /// The row key of the put that wrote this version.
     pub(crate) fn row(&self, key: &[u8]) -> Vec<u8> {
         self.write(key, Bytes::new()).0
     }
@@ -123,6 +134,7 @@ impl Version {
         self.value_in(&row, rows.get(&row)?)
     }
 
+    /// Takes the value from the end of `stored`, which may start with an overlong `Change`.
     fn value_in(&self, row: &[u8], stored: Option<Bytes>) -> Result<Bytes, Error> {
         let mut stored = stored.ok_or_else(|| corrupt(row))?;
         let start = stored.len().checked_sub(self.attributes.value_bytes);
@@ -208,7 +220,7 @@ pub fn history(
         .map(move |row| HistoryRow::load(rows, row))
 }
 
-/// Takes a stored change and the value of a put, and returns whether it wants more.
+/// Takes a stored change and the value of a put, and returns whether to continue.
 pub type ChangeVisitor<'a> = dyn FnMut(Position, Change, &[u8]) -> Result<bool, Error> + 'a;
 
 /// Like [`history`], with the values. They lie in this order on disk, so they are read in bulk.

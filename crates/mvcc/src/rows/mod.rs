@@ -1,4 +1,5 @@
-//! The stored format of the keyspace: *rows* in an ordered key-value store.
+//! The stored format of the etcd v3 keyspace: *rows* in an ordered key-value store. Every change
+//! adds a *history row* at its `Position`: its revision, and its number within that revision.
 //!
 //! | row key | value |
 //! |---|---|
@@ -37,9 +38,11 @@ const HISTORY: u8 = 0xf7;
 pub const AUTH: u8 = 0xf8;
 pub const ALARMS: u8 = 0xf9;
 pub const TIMES: [u8; 2] = [0xfa, b't'];
-/// The range of history rows. Replicas differ in them until all have physically compacted.
+/// The range of history rows. Each replica removes compacted rows at its own pace, so replicas
+/// differ in this range until all have done so.
 pub const HISTORY_ROWS: Range<&[u8]> = &[HISTORY]..&[HISTORY + 1];
 
+/// The most rows that are listed or read in one call to the store.
 const PAGE_ROWS: usize = 256;
 
 /// An ordered map that holds the state.
@@ -65,14 +68,15 @@ pub trait Rows {
         Ok(())
     }
 
-    /// Runs `read` in a mode where reads fail instead of waiting for disk. False if any failed so.
+    /// Runs `read` in a mode where reads fail instead of waiting for the disk. Returns false if a
+    /// read failed for that reason.
     fn without_waiting(&self, read: &mut dyn FnMut()) -> bool {
         read();
         true
     }
 }
 
-/// Takes a row key and its value, and returns whether it wants more.
+/// Takes a row key and its value, and returns whether to continue.
 pub type RowVisitor<'a> = dyn FnMut(&[u8], &[u8]) -> bool + 'a;
 
 /// A row key and its new value; `None` removes the row.

@@ -1,4 +1,8 @@
 //! Reads a page of past events from the store, for a watcher that is behind the in-memory buffer.
+//!
+//! The `Hub`, which serves the watchers, does no I/O. It hands out a `Fetch`, and gets the `Page`
+//! back. If a page needs too much memory, the caller reads it *in parts*, which can split even one
+//! revision.
 
 use std::ops::Range;
 
@@ -17,12 +21,15 @@ use crate::rows::{Position, Version};
 /// [`Hub::fetched`](super::Hub::fetched).
 #[derive(Clone, Debug)]
 pub struct Fetch {
+    /// The watcher's key range, filters and `prev_kv` option.
     pub(super) selector: Selector,
     pub(super) revisions: Range<i64>,
     /// The compacted revision that the hub knew.
     pub(super) compacted: i64,
     pub(super) max_bytes: usize,
+    /// Shares long searches of the history between watchers of the same range.
     pub(super) searches: Searches,
+    /// Whether the client accepts one revision's events in several responses.
     pub(super) allows_fragments: bool,
     /// The start of the chunk, if the page is read [in parts](Fetch::in_parts).
     pub(super) part: Option<PartStart>,
@@ -36,7 +43,7 @@ pub(super) struct PartStart {
     pub key: Key,
 }
 
-/// What a [`Fetch`] reads. Fetches that agree in it can often [share](Fetch::accepts) a page.
+/// What a [`Fetch`] reads. Fetches with equal keys can often [share](Fetch::accepts) a page.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PageKey {
     from: i64,
@@ -51,6 +58,7 @@ pub struct Page(pub(super) Contents);
 
 #[derive(Clone, Debug)]
 pub(super) enum Contents {
+    /// Whole revisions. The watcher continues at the revision `next`.
     Events {
         events: Vec<Encoded>,
         next: i64,
@@ -60,6 +68,7 @@ pub(super) enum Contents {
         events: Vec<Encoded>,
         rest: PartStart,
     },
+    /// The wanted events are compacted. Holds the compacted revision.
     Compacted(i64),
     Refused(String),
 }

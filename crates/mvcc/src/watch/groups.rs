@@ -1,4 +1,10 @@
 //! Groups the watchers that select the same events, so that they share one buffer of recent events.
+//!
+//! A `Selector` is a watcher's key range, filters and `prev_kv` option. Each *hub* (the watch
+//! service of one thread) has its own `Groups`, and shares its limits with the other hubs through
+//! `SharedCounters`. A watcher whose events were evicted reads them from the store.
+//!
+//! `is_planted!` guards deliberate bugs, which only tests can turn on.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound::{Included, Unbounded};
@@ -21,6 +27,7 @@ pub(super) struct Group {
     pub selector: Selector,
     /// `events` is complete from this revision on.
     pub since: i64,
+    /// The watchers that have every event, and wait for the next one.
     pub idle: BTreeSet<(StreamId, WatchId)>,
     events: VecDeque<Encoded>,
     watchers: usize,
@@ -47,6 +54,7 @@ impl Group {
 #[derive(Default)]
 pub(super) struct Groups {
     by_id: BTreeMap<GroupId, Group>,
+    /// The groups by the common prefix of their key range, to find those that an event may match.
     by_prefix: BTreeMap<Bytes, Vec<GroupId>>,
     last_id: GroupId,
     /// The group and cost of every retained event, oldest first.
@@ -56,6 +64,7 @@ pub(super) struct Groups {
     reported_bytes: usize,
     pub common: SharedCounters,
     pub watchers: usize,
+    /// How many watchers asked for `prev_kv`.
     pub watchers_with_previous: usize,
 }
 
@@ -109,6 +118,7 @@ impl Groups {
         self.watchers -= 1;
         self.watchers_with_previous -= usize::from(group.selector.with_previous);
         if group.watchers > 0 {
+            // The group stays, so none of its selector's bytes are released.
             return self.common.remove_watcher(0);
         }
         self.common.remove_watcher(group.selector.size_bytes);
@@ -129,6 +139,8 @@ impl Groups {
     /// Appends an event to the groups that select it, and wakes their idle watchers.
     pub(crate) fn append(&mut self, event: &Event, mut wake: impl FnMut((StreamId, WatchId))) {
         let Some(kv) = &event.kv else { return };
+        // The event is encoded at most twice, without and with `prev_kv`. Only the first group that
+        // uses an encoding is charged for it.
         let mut encodings = [None, None];
         for id in candidates(&self.by_prefix, &kv.key) {
             let group = self.by_id.get_mut(&id).expect("indexed groups exist");

@@ -1,6 +1,13 @@
 //! `Hub` routes a store's changes and clients' requests to watch streams, and serves the streams in
 //! turn. The caller feeds it with `publish` and `request`, reports with `demand` that a client has
 //! room, and takes the responses from `next_delivery`.
+//!
+//! A *stream* is one client's etcd Watch call, and may have many watchers. Watchers of the same
+//! events form a *group*, which buffers recent events. The hub does no I/O: for a watcher that is
+//! behind its buffer, a `Delivery` has a `Fetch`, which the caller reads from the store and passes
+//! to `fetched`.
+//!
+//! `is_planted!` guards deliberate bugs, which only tests can turn on.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -116,6 +123,8 @@ impl Hub {
 
     /// Passes the store's next batch of changes to the watchers that select them.
     pub fn publish(&mut self, changes: &Changes) {
+        // If the batch lacks its events, or the `prev_kv` that a watcher needs, watchers must read
+        // them from the store.
         let is_complete = changes.has_previous || !self.needs_previous();
         let Some(events) = changes.events.as_ref().filter(|_| is_complete) else {
             return self.skip_to(changes.revision, changes.compacted);
@@ -163,6 +172,7 @@ impl Hub {
             let id = self.streams.ready.pop_front()?;
             let delivery = self.streams.update(id, |stream| {
                 let delivery = stream.deliver(&mut self.shared);
+                // A delivery without responses has not used up the client's room.
                 stream.has_demand = delivery.responses.is_empty();
                 delivery
             });

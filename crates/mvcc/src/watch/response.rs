@@ -1,4 +1,7 @@
-//! Responses whose events are encoded once and shared between watchers.
+//! etcd watch responses, whose events are encoded once and shared between watchers.
+//!
+//! A *fragment* is a response that ends within a revision. etcd's clients can opt in to them, and
+//! merge them with the responses that follow.
 
 use bytes::Bytes;
 use etcd_proto::encoding::{event_bytes, put_event};
@@ -80,8 +83,9 @@ pub(super) fn encode(event: &Event, with_previous: bool) -> Bytes {
     buffer.into()
 }
 
-/// Like [`encode`], for the events of a page. Small events share one allocation, which is freed
-/// once the transport has copied them. It holds on to large events and to the last one for longer.
+/// Like [`encode`], for a page of events that was read from the store. Small events share one
+/// allocation, which is freed once the transport has copied them. Large events and the last event
+/// get their own, because the transport holds them for longer and would keep the shared one alive.
 pub(super) fn encode_all(events: &[Event]) -> Vec<Encoded> {
     let shared_bytes = |(at, event): (usize, &Event)| {
         let bytes = event_bytes(event, true);

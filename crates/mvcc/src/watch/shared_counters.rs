@@ -1,4 +1,8 @@
 //! The counters that a replica's watch hubs (up to one per thread) share to enforce joint limits.
+//!
+//! A *hub* serves a set of etcd watch streams, and *retains* recent events for them in memory. A
+//! `Selector` is a watcher's key range and filters. Hubs index their selectors by `prefix`, the
+//! common prefix of all keys in the range.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicUsize;
@@ -12,14 +16,15 @@ use super::selector::Selector;
 
 /// Bounds the total size of the watched ranges.
 const MAX_SELECTOR_BYTES: usize = 64 << 20;
-/// Limits the selectors (range and filters) per prefix, because an event is compared with each.
-/// Only ranges that are neither a single key nor a whole prefix can reach this limit.
+/// Limits the selectors per prefix, because an event is compared with each. Only ranges that are
+/// neither a single key nor a whole prefix can reach this limit.
 const MAX_SELECTORS_PER_PREFIX: usize = 4096;
 
 /// State shared between hubs, which enforce [`Limits`](super::Limits) jointly through its clones.
 #[derive(Clone, Debug, Default)]
 pub struct SharedCounters {
     totals: Arc<Totals>,
+    /// Shares long searches of the history between watchers of the same range.
     pub(super) searches: Searches,
 }
 

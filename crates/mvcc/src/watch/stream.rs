@@ -1,7 +1,11 @@
-//! The watchers of one stream, and the order of its responses.
+//! The watchers of one *stream* (a client's etcd Watch call), and the order of its responses. The
+//! `Hub` passes in requests and new events, and calls `deliver` when the client has room.
 //!
 //! A watcher is *idle* if it has every event, *pending* if its next events are in its group's
 //! buffer (`groups.rs`), and *lagging* if it must read them from the store with a `Fetch`.
+//!
+//! A *group* is all watchers with the same range and filters. `is_planted!` guards deliberate bugs,
+//! which only tests can turn on.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -75,6 +79,7 @@ pub(super) struct Stream {
     unblocked: Vec<Response>,
     /// The start revisions of watchers that asked to start beyond the hub's next revision.
     ahead: BTreeMap<WatchId, i64>,
+    /// Whether a progress request awaits its response, which is sent once all watchers are idle.
     pub owes_progress: bool,
     /// Whether the client has room, and the stream is not already queued for a delivery.
     pub has_demand: bool,
@@ -180,8 +185,10 @@ impl Stream {
         self.watchers.entry(id).and_modify(|watcher| watcher.next = 0);
     }
 
+    /// Queues the events that a `Fetch` has read.
     pub fn fetched(&mut self, Page(contents): Page, shared: &mut Shared) {
         let Fetching::For(id) = std::mem::take(&mut self.fetching) else { return };
+        // The rest of a split revision must precede the responses that were queued meanwhile.
         let later = self.split.take().map(|_| std::mem::take(&mut self.outbox));
         match contents {
             Contents::Events { events, next } => {

@@ -1,5 +1,5 @@
-//! Finds one page of a key range's changes, newest revision first. Start at `Search::run`, which
-//! chooses one of three walks.
+//! Finds one page of a key range's changes, newest revision first, for the dashboard's view of the
+//! history. Start at `Search::run`, which chooses one of three walks.
 //!
 //! A small range is read from the in-memory index (`walk_index`). A large one is read from the
 //! stored changes (*rows*), which can only be listed forward, so `walk_rows` steps back one
@@ -26,6 +26,7 @@ use crate::rows::{Change, HistoryRow, Position, Rows, Version, corrupt};
 const MAX_WORK: usize = if cfg!(test) { 60 } else { 1 << 18 };
 /// A range is small if scanning its keys, including deleted ones, takes at most this much work.
 const SMALL_RANGE_WORK: usize = if cfg!(test) { 12 } else { 1 << 13 };
+/// The most rows that are listed for one window.
 const WINDOW_ROWS: usize = if cfg!(test) { 4 } else { 1024 };
 /// Reading this many bytes is a unit of work, so a call reads about 32 MiB at most.
 const READ_BYTES: usize = 128;
@@ -74,9 +75,11 @@ struct Search<'a> {
     index: &'a SharedIndex,
     rows: &'a dyn Rows,
     query: &'a RecentQuery,
+    /// The oldest revision to report.
     first: i64,
     at: RecentCursor,
     found: Vec<RevisionSummary>,
+    /// The keys listed on this page. Each revision counts as at least one.
     page_keys: usize,
     work: usize,
     /// Whether this call has processed a row or a key. To ensure progress, it never stops earlier.
@@ -102,7 +105,8 @@ impl Search<'_> {
         }
     }
 
-    /// Moves the cursor to `position`. Returns `Stop::Full` if the page or the work limit is full.
+    /// Moves the cursor to `position`. Returns `Stop::Full` if the page is full or the work is
+    /// spent.
     fn enter(&mut self, position: Position) -> Result<(), Stop> {
         if position.revision != self.at.revision && self.page_keys >= self.query.page_keys {
             self.at = RecentCursor::at(position.revision);
@@ -141,6 +145,8 @@ impl Search<'_> {
         self.at.listed < self.query.listed_keys as u64
     }
 
+    /// Counts a change in its revision's summary, and lists it if the revision has room for more
+    /// keys. A version that is not live, such as the default, is a deletion.
     fn add(&mut self, key: &[u8], version: Version) -> Result<(), Error> {
         let mut attributes = version.attributes;
         if version.is_live() {
@@ -153,6 +159,7 @@ impl Search<'_> {
             let value = version.value(key, self.rows)?;
             let start = Bytes::copy_from_slice(&value[..value.len().min(self.query.value_bytes)]);
             self.work += cost(value.len()) + (key.len() + start.len()) / RETURNED_BYTES;
+            // `summary` has already counted the revision's first key.
             self.page_keys += usize::from(self.at.listed > 0);
             self.at.listed += 1;
             self.summary().kvs.push(key_value(Bytes::copy_from_slice(key), attributes, start));
@@ -283,6 +290,8 @@ impl Search<'_> {
             let next = {
                 let all = &self.index.read().range_deletions;
                 let earlier = Position::start_of(self.first)..Position::start_of(from.revision);
+                // Take the next deletion in this revision, or else the first one in the closest
+                // earlier revision that has any.
                 let next = all.range(from..Position::after(from.revision)).next().or_else(|| {
                     let (last, _) = all.range(earlier).next_back()?;
                     all.range(Position::start_of(last.revision)..).next()
