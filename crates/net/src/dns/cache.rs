@@ -1,4 +1,9 @@
 //! The process's cache of host names, and the threads that look them up in DNS. Start at `resolve`.
+//!
+//! The system's resolver blocks, so each lookup has a thread, which outlives the caller's timeout.
+//! A `Name` keeps its addresses until a later lookup succeeds, so known servers stay reachable in a
+//! DNS outage. Callers `report` which server responded at an address. An address without the
+//! expected server becomes *doubtful*, and is tried last.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
@@ -16,7 +21,7 @@ use crate::dns::name::{Candidates, NO_RESPONSE, Name, Responder};
 const MAX_NAMES: usize = 1024;
 /// How many lookups may run at a time.
 const MAX_THREADS: usize = 96;
-/// With this many lookups running, a name gets no second concurrent lookup.
+/// With this many lookups running, a name whose lookup is slow gets no second one alongside it.
 const MAX_THREADS_TO_OVERLAP: usize = 32;
 /// How long a caller waits for a running lookup before it uses the addresses that are already
 /// known. That is ample for a healthy name server.

@@ -1,4 +1,8 @@
 //! The state of one host name: its addresses, its lookups, and which server responded where.
+//!
+//! `cache.rs` keeps a `Name` for each host that the process connects to, runs its lookups and
+//! supplies the time. An address may have passed to another server, as pod addresses do. So callers
+//! `report` who responded, which decides the order in which addresses are tried.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -171,6 +175,7 @@ impl Name {
                 true => format!("the wrong server responds at {address}: {who}"),
                 false => format!("the name {host} leads to the wrong server at {address}: {who}"),
             };
+            // A wrong server matters only if there is no better address to try.
             let is_in_use = self.candidates(address.port()).preferred.is_empty();
             (is_recent(*at) && is_in_use).then_some(problem)
         });

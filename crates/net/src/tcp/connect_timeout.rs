@@ -29,10 +29,12 @@ static DISTANCES: Mutex<Distances> = Mutex::new(Distances(BTreeMap::new()));
 /// The hosts to which an attempt has timed out.
 struct Distances(BTreeMap<String, Distance>);
 
+/// What is known about the round-trip time to a host.
 #[derive(Default)]
 struct Distance {
     /// How long the latest successful attempt to connect took.
     connect_time: Duration,
+    /// When the latest measurement began.
     measured_at: Option<Instant>,
 }
 

@@ -3,6 +3,9 @@
 //! A successful write proves nothing, because the kernel buffers megabytes. So the kernel is asked
 //! how much the other host has acknowledged. That happens only when a deadline is reached, so fast
 //! requests pay nothing. If the kernel has no statistics, only bytes read count as progress.
+//!
+//! HTTP clients wrap each connection in a `WatchedSocket`. They then wait with `unless_stalled`, or
+//! wrap a request in `Progress::follow` and query the `Progress` themselves.
 
 use std::cell::{Cell, RefCell};
 use std::io;
@@ -50,6 +53,7 @@ impl Progress {
         CURRENT.scope(self.clone(), request)
     }
 
+    /// Makes this track `socket`.
     pub fn attach(&self, socket: &SocketHandle) {
         self.0.socket.replace(socket.0.clone());
     }
@@ -151,6 +155,8 @@ struct Socket {
 }
 
 impl Socket {
+    /// The kernel's statistics or, without them, what the reads have shown. A response that has
+    /// begun counts as in transit.
     fn activity(&self) -> Option<Activity> {
         // Some sandboxes leave the counters at zero.
         let reported = activity(&self.stream).filter(|it| it.bytes > 0);
@@ -207,6 +213,7 @@ impl AsyncWrite for WatchedSocket {
         // This fails harmlessly outside `Progress::follow`, which most callers do not use.
         let _ = CURRENT.try_with(|progress| progress.attach(&self.handle()));
         let mut socket = self.0.borrow_mut();
+        // A write after a read starts the next request on this connection.
         if socket.read_at.take().is_some() {
             socket.exchanged_bytes = 0;
         }

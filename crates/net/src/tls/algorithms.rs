@@ -61,6 +61,7 @@ macro_rules! ecdsa {
     };
 }
 
+/// The added pairs of curve and hash. `ALGORITHMS` slices this list by index, so the order matters.
 static ADDED: Algorithms = &[
     ecdsa!(p521, ECDSA_P521, SHA256, ECDSA_SHA256),
     ecdsa!(p521, ECDSA_P521, SHA384, ECDSA_SHA384),
@@ -126,6 +127,7 @@ impl SigningKey for P521Key {
     }
 
     fn public_key(&self) -> Option<SubjectPublicKeyInfoDer<'_>> {
+        // `false` selects the uncompressed form of the point.
         Some(public_key_to_spki(&alg_id::ECDSA_P521, self.0.verifying_key().to_sec1_point(false)))
     }
 

@@ -1,4 +1,6 @@
 //! Issues certificates with an existing CA, or with one created on first use.
+//!
+//! `gryadkactl certs` uses `Authority` for a cluster's node and client certificates.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -127,12 +129,14 @@ impl Authority {
         write_pair((certificate, key), &signed.pem(), &pair)
     }
 
+    /// Checks a new certificate as the other end of a connection will, with only this CA trusted.
     fn verify(
         &self,
         leaf: &CertificateDer<'_>,
         purpose: Purpose,
         names: &[String],
     ) -> Result<(), String> {
+        // rcgen keeps one value per attribute, so it cannot reproduce every subject as the issuer.
         if let Some((leaf, ca)) = parse(leaf).zip(parse(&self.certificate))
             && leaf.issuer().as_raw() != ca.subject().as_raw()
         {
@@ -203,6 +207,7 @@ fn find_authority(
 fn authority(validity: Duration) -> CertificateParams {
     let mut params = CertificateParams::default();
     params.distinguished_name = called(NAME);
+    // A path length of 0 forbids intermediate CAs.
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     set_validity(&mut params, validity);

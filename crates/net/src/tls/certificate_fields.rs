@@ -1,4 +1,5 @@
-//! Reads fields of a certificate. Nothing here verifies it.
+//! Reads fields of an X.509 certificate. Nothing here verifies it. Names are interpreted as by Go's
+//! `crypto/x509`, so that certificates which work with etcd work here too.
 
 use std::net::IpAddr;
 use std::time::{Duration, SystemTime};
@@ -13,7 +14,8 @@ pub(crate) fn parse(der: &[u8]) -> Option<X509Certificate<'_>> {
 }
 
 pub(crate) fn expiry(certificate: &X509Certificate<'_>) -> SystemTime {
-    // RFC 3339 ends with the year 9999, which a time zone could carry a date beyond.
+    // Clamp to the last second of the year 9999, the latest time that RFC 3339 can express. A
+    // certificate's time zone offset could put its expiry beyond that.
     let end = certificate.validity().not_after.timestamp().clamp(0, 253_402_300_799);
     SystemTime::UNIX_EPOCH + Duration::from_secs(end.cast_unsigned())
 }
@@ -50,6 +52,7 @@ impl Issuance {
             let parents = others.iter().filter(|it| it.subject() == child.issuer());
             parents.max_by_key(|it| it.validity().not_after)
         });
+        // A self-signed certificate is its own parent, so the walk needs a bound.
         let path = Vec::from_iter(path.take(chain.len()));
         let key = leaf.extensions().iter().find_map(|it| match it.parsed_extension() {
             ParsedExtension::AuthorityKeyIdentifier(it) => it.key_identifier.as_ref(),

@@ -1,4 +1,7 @@
 //! The current certificates of a process, which outgoing connections consult at each handshake.
+//!
+//! `Shared` is the state behind `Tls`. rustls calls it to verify servers and to choose the client
+//! certificate, so a reload of the files takes effect without a new `ClientConfig`.
 
 use std::sync::{Arc, Mutex, RwLock};
 
@@ -31,7 +34,9 @@ pub(crate) struct Shared {
     pub policy: Policy,
     /// The files' fingerprints from just before they were last read.
     pub stamps: Mutex<Vec<Option<Stamp>>>,
+    /// The parsed certificates, keys and trusted CAs.
     pub loaded: RwLock<Arc<Loaded>>,
+    /// The known users and nodes, by which node certificates are distinguished from users'.
     pub names: RwLock<Arc<Names>>,
     /// What peers expect of the certificates, if the process has peers.
     pub expected: RwLock<Option<Expectation>>,
@@ -42,9 +47,10 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
-    /// The results of the checks that the other end makes. They are independent, because one that
-    /// always fails, as when only the other end trusts the issuer, must not hide the others. Their
-    /// order is the same for any `keys` and `trust`.
+    /// Checks this process's own certificates as the other end of a connection will. The results
+    /// are separate, because a check that always fails, as when only the other end trusts the
+    /// issuer, must not hide the others. Their order is the same for any `keys` and `trust`, so a
+    /// reload can compare the results of old and new files.
     pub fn checks(
         &self,
         expected: Option<&Expectation>,
@@ -57,6 +63,7 @@ impl Shared {
         for (usage, pair) in [(Usage::Server, serving), (Usage::Client, calling)] {
             let Some((key, (path, _))) = pair else { continue };
             let chain = Chain::new(&key.cert, trust);
+            // Whether the other end verifies the certificate in this role at all.
             let is_verified = |it: &&Expectation| match usage {
                 Usage::Server => it.purpose != Purpose::Client && !policy.trusts_any_server,
                 Usage::Client => {
@@ -94,6 +101,7 @@ impl ServerCertVerifier for Shared {
             return Ok(ServerCertVerified::assertion());
         }
         self.loaded().trust.verify(leaf, intermediates, Usage::Server, now).map_err(to_rustls)?;
+        // The HTTP client passes an IPv6 address as an alias host name.
         let expected = unalias(name);
         if !AltNames::of(leaf).has(&expected.to_str()) {
             let presented = hosts(leaf);

@@ -1,4 +1,5 @@
-//! Lets webpki verify four kinds of certificates that Go accepts and the Web PKI forbids.
+//! Lets webpki verify four kinds of certificates that Go accepts and the Web PKI forbids, so that
+//! certificates which work with etcd work here too.
 //!
 //! webpki has no options for them, so it reads a copy that differs only in what it objects to:
 //!
@@ -25,6 +26,7 @@ const SEQUENCE: u8 = 0x30;
 const UTC_TIME: u8 = 0x17;
 /// The start of 1970, encoded as a GeneralizedTime. A UTCTime omits the century.
 const EPOCH: &[u8] = b"19700101000000Z";
+/// The DER encoding of the boolean true. Zeroing its last byte makes it false.
 const TRUE: [u8; 3] = [0x01, 0x01, 0xff];
 /// The DER encoding of X.509's version field for version 3: `[0] EXPLICIT INTEGER 2`.
 const VERSION_3: [u8; 5] = [0xa0, 0x03, 0x02, 0x01, 0x02];
@@ -48,12 +50,16 @@ impl<'a> SubstituteCertificate<'a> {
             .unwrap_or(SubstituteCertificate { der: der.into(), signed: None })
     }
 
+    /// Patches the signed part of a certificate. `None` if it needs no change or is malformed.
     fn copy(der: &'a [u8], is_leaf: bool) -> Option<Self> {
         let certificate = parse(der)?;
         let signed_bytes = certificate.tbs_certificate.as_ref().len();
         let (original, signature) = contents(der)?.split_at_checked(signed_bytes)?;
         let mut signed = original.to_vec();
         for extension in certificate.extensions() {
+            // The parser's slices point into `der`, so their addresses give their offsets. `flag`
+            // is the offset of the boolean to clear: `critical` precedes the header of the
+            // extension's value, and `cA` comes first within the value.
             let at = extension.value.as_ptr().addr().checked_sub(original.as_ptr().addr())?;
             let flag = match extension.parsed_extension() {
                 _ if extension.critical && extension.oid == OID_X509_EXT_CERTIFICATE_POLICIES => {
@@ -126,6 +132,8 @@ fn sequence(first: &[u8], second: &[u8]) -> Vec<u8> {
     [&header(first.len() + second.len()), first, second].concat()
 }
 
+/// The DER header of a sequence. A length from 0x80 on is written as 0x80 plus its number of bytes,
+/// followed by those bytes.
 fn header(length: usize) -> Vec<u8> {
     let digits = &length.to_be_bytes()[length.leading_zeros() as usize / 8..];
     match length {

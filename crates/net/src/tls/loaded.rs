@@ -1,4 +1,6 @@
 //! The parsed certificates, keys and CAs, in the form that new connections use.
+//!
+//! `Tls` holds one `Loaded`, which is immutable. A reload of the files replaces it as a whole.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -65,8 +67,11 @@ pub(crate) struct Loaded {
 
 #[derive(Debug)]
 pub(crate) struct Servers {
+    /// Requires a client certificate.
     pub for_nodes: Arc<ServerConfig>,
+    /// Treats client certificates as `Policy::client_certificates` says.
     pub for_all: Arc<ServerConfig>,
+    /// Like `for_all`, but also offers HTTP/2.
     pub with_http2: Arc<ServerConfig>,
 }
 
@@ -122,6 +127,8 @@ fn certified_key(certificate: &Path, key: &Path) -> Result<Arc<CertifiedKey>, Tl
     let chain = certificates(certificate)?;
     let signer = provider().key_provider.load_private_key(private_key(key)?);
     let signer = signer.map_err(|_| TlsError::new(key, UNSUPPORTED_KEY))?;
+    // rustls cannot parse some certificates that etcd accepts, so match the key against an adjusted
+    // copy. The original is what gets presented.
     let leaf = SubstituteCertificate::of_leaf(&chain[0]).der.into_owned();
     match CertifiedKey::new(vec![leaf], signer.clone()).keys_match() {
         Ok(()) => Ok(Arc::new(CertifiedKey::new(chain, signer))),

@@ -107,9 +107,9 @@ impl Tls {
         Ok(Tls(Arc::new(shared)))
     }
 
-    /// Verifies the chain, validity period, usages and `names` of this process's certificate, if
-    /// it has one. After a success for [`Purpose::Peer`], a [reload](Tls::reload) keeps the files in
-    /// use if new ones fail that check.
+    /// Verifies the chain, validity period, usages and `names` of this process's certificate, if it
+    /// has one. After a success for [`Purpose::Peer`], a [reload](Tls::reload) rejects new files
+    /// that fail this check, and keeps the current ones.
     pub fn require(&self, purpose: Purpose, names: Vec<String>) -> Result<(), TlsError> {
         let (loaded, expected) = (
             self.0.loaded(),
@@ -123,9 +123,9 @@ impl Tls {
         Ok(())
     }
 
-    /// Makes a [reload](Tls::reload) keep the files in use if they pass a peer's check that new ones
-    /// fail. Peers call this process at `names`. With `checks_callers`, they also look for one of
-    /// those in its certificate when it calls them.
+    /// Makes a [reload](Tls::reload) reject new files that fail a peer's check which the current
+    /// files pass. Peers call this process at `names`. With `checks_callers`, they also look for
+    /// one of those names in its certificate when it calls them.
     pub fn expect_peers(&self, names: Vec<String>, checks_callers: bool) {
         let (purpose, loaded) = (Purpose::Peer, self.0.loaded());
         let mut expected = Expectation { purpose, names, checks_callers, passed: Vec::new() };
@@ -144,6 +144,7 @@ impl Tls {
     /// names a node and no user.
     pub fn set_names(&self, users: Vec<String>, nodes: Vec<String>) {
         let loaded = self.0.loaded();
+        // If this node's certificate has a single name, other nodes' certificates may have one too.
         let has_one_name = loaded.leaf().is_some_and(|leaf| AltNames::of(leaf).count() == 1);
         self.change_names(|names| Names { users, nodes, has_one_name, ..names });
     }
@@ -182,7 +183,8 @@ impl Tls {
             let Some((leaf, others)) = chain.split_first() else {
                 return std::future::pending().await;
             };
-            // A reload withdraws trust only by what it changes, so the time stays the same.
+            // Keep the time fixed, so that only a reload can close the connection, and not an
+            // expiry.
             let time = UnixTime::now();
             // Verify before the first wait, in case a reload happened during the handshake.
             loop {

@@ -136,6 +136,7 @@ pub(crate) fn check(der: &[u8], depth: usize, usage: Usage, now: UnixTime) -> Re
     let constraints = certificate.basic_constraints().map_err(|_| Error::BadDer)?;
     match constraints.and_then(|it| it.value.path_len_constraint) {
         _ if depth > 0 && !may_sign(&certificate) => Err(Error::EndEntityUsedAsCa),
+        // The constraint counts the intermediates below this certificate, which are `depth - 1`.
         Some(most) if depth > most as usize + 1 => Err(Error::PathLenConstraintViolated),
         _ => Ok(()),
     }
@@ -158,6 +159,7 @@ fn has_valid_names(certificate: &X509Certificate<'_>) -> bool {
     names.is_ok_and(|it| it.iter().flat_map(|it| &it.value.general_names).all(is_valid))
 }
 
+/// Whether an extension may be marked critical. Any other critical extension fails the check.
 fn is_understood(extension: &X509Extension<'_>) -> bool {
     use GeneralName::{DNSName, IPAddress, RFC822Name, URI};
     let is_known =

@@ -1,4 +1,9 @@
 //! Verifies a process's own certificate as the other end of a connection will.
+//!
+//! The checks run when a certificate is issued, loaded or reloaded, so that the operator gets a
+//! clear error and not failing handshakes. `Purpose` is what the process does with the certificate,
+//! and `Usage` is its side in one handshake. One CA signs both node and user certificates, and
+//! `Names`, the known nodes and users, distinguishes them.
 
 use std::time::{Duration, SystemTime};
 
@@ -36,7 +41,8 @@ pub(crate) struct Expectation {
     pub names: Vec<String>,
     /// Whether the other end also looks for one of `names` in a caller's certificate.
     pub checks_callers: bool,
-    /// Which checks the files passed when this was set.
+    /// Which checks the certificate files passed when this was set. A reload reports if one of
+    /// these fails later.
     pub passed: Vec<bool>,
 }
 
@@ -67,6 +73,7 @@ impl<'a> Chain<'a> {
         let explain = |error| self.explain(&error, usage, now);
         let mut checks = vec![
             is_node.then_some(()).ok_or_else(|| NOT_A_NODE.into()),
+            // Depth 0 is the leaf.
             trust::check(self.leaf, 0, usage, now).map_err(explain),
             self.path(usage, now).map(drop).map_err(explain),
             policy.check_names(self.leaf).map_err(|_| NOT_ALLOWED.into()),

@@ -1,4 +1,5 @@
-//! The values in a matrix: probabilities and delays.
+//! The values in a `ConnectionMatrix`, which injects network faults. For each pair of nodes, it has
+//! the probability that a message is dropped, and the delay that is added to it.
 
 use std::fmt;
 use std::str::FromStr;
