@@ -1,4 +1,5 @@
-//! A second link to an acceptor, for the rounds of keys with large values.
+//! A CASPaxos proposer's second link to an acceptor, for the rounds of keys with large values. A
+//! `Link` queues *calls* (requests) and sends them in batches to its `Destination`.
 //!
 //! Large values then delay no other key, since they have their own batches and in-flight limit.
 //!
@@ -33,9 +34,12 @@ pub struct LargeValueLink {
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct Flow {
     key: Key,
+    /// True for accepts, which send a value. False for other calls, whose replies may carry one.
     is_outbound: bool,
 }
 
+/// A call that waits to be sent. `token` identifies its round, and `may_wait` lets the link hold it
+/// briefly to fill a batch.
 struct RoundCall {
     token: Token,
     call: Call,
@@ -83,6 +87,7 @@ impl LargeValueLink {
             return;
         };
         let (_in_flight, ended) = oneshot::channel();
+        // Large transfers hide the network's round-trip time, so copy it from the ordinary link.
         self.link.adopt_distance(&self.ordinary);
         self.link.send(LaneCallId { id: CallId::Round(token), _in_flight }, call, may_wait);
         let link = self.clone();
@@ -103,6 +108,7 @@ impl LargeValueLink {
     }
 }
 
+/// The destination of the large-value link. It delegates to `acceptor`, and records failures.
 struct Lane {
     acceptor: AcceptorDestination,
     /// Whether the latest batch got no response.

@@ -1,4 +1,7 @@
-//! A proposer's link to one acceptor, which runs on this node or on another.
+//! A CASPaxos proposer's link to one acceptor, which runs on this node or on another.
+//!
+//! The generic `Link` queues *calls* (requests) and sends them in batches. This file implements its
+//! `Destination`, which says how to exchange a batch and where the results go.
 
 pub(crate) mod large_values;
 
