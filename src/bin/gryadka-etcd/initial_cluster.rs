@@ -32,7 +32,7 @@ impl Bootstrap {
         }
     }
 
-    /// Whether the list of initial members names another member than this one.
+    /// Whether the list of initial members names any member other than this one.
     pub fn lists_others(&self) -> bool {
         match self {
             Bootstrap::New(initial) => initial.urls.len() > 1,
@@ -82,6 +82,7 @@ pub fn plan(given: &RawSettings, name: &str, advertised: &[HttpUrl]) -> Result<B
         own: member_id(own, token),
         urls: by_id.clone().map(|(id, _, urls)| (id, urls.clone())).collect(),
         names: by_id.map(|(id, name, _)| (id, name.clone())).collect(),
+        // `etcd-cluster` is etcd's default token.
         has_token: !["", "etcd-cluster"].contains(&token),
     }))
 }

@@ -1,4 +1,4 @@
-//! Logs with etcd's levels, outputs and JSON keys.
+//! Sets up the logger of `gryadka-etcd`, with etcd's levels, outputs and JSON keys.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -21,6 +21,7 @@ pub struct Logging {
 }
 
 impl Logging {
+    /// Reads the logging options from etcd's settings, without opening any file.
     pub fn plan(given: &RawSettings) -> Result<Logging, String> {
         use LevelFilter::{Debug, Error, Info, Warn};
         let levels = [
@@ -86,6 +87,8 @@ impl Logging {
                 r#"{{"level":"{level}","ts":"{time}","logger":"{logger}","caller":{caller},"msg":{message}}}"#
             )
         });
+        // This line replaces the `count` lines that were lost because an output did not accept
+        // them.
         let marker = move |count| {
             let (time, message) =
                 (humantime::format_rfc3339_millis(SystemTime::now()), lost(count));

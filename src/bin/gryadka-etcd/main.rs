@@ -9,6 +9,9 @@
 //! | `bootstrap` | the calls by which a majority agrees on a new cluster |
 //! | `check` | `--check` and `--rehearse` |
 //! | `snapshots` | the way back: `--check-return`, `snapshot save` and `snapshot restore` |
+//!
+//! The member can start on etcd's data directory, which it then *converts* to its own format. The
+//! *way back* is the return from this server to etcd.
 
 mod action;
 mod bootstrap;
@@ -129,7 +132,8 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
     }
     data_directory::layout::create_private(&layout.data_dir)?;
     let _lock = layout.lock()?;
-    // etcd's clients are reconnecting. No member serves them before the conversion has ended.
+    // If etcd's database is there, it must be converted first, while etcd's clients are trying to
+    // reconnect. Open the ports now, so that they wait in the accept queue instead of backing off.
     let endpoints =
         if layout.database().is_file() { &plan.node.listeners.endpoints[..] } else { &[] };
     let ports = actix::System::new().block_on(async { ReservedPorts::open(endpoints) })?;
@@ -173,6 +177,7 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
         data_directory::prepare::prepare(plan, &context, forces_new_cluster, &mut early)?;
     let (id, bootstrap_record) = (identity.id, data_directory::prepare::bootstrap_record(layout));
     config.member.bootstrap_record = serde_json::to_value(&bootstrap_record)?;
+    // `origin.data` describes the etcd data that the cluster was bootstrapped from, if any.
     let began_empty =
         bootstrap_record.filter(|bootstrap_record| bootstrap_record.origin.data.is_none());
     config.member.empty_cluster = began_empty.map(|bootstrap_record| bootstrap_record.cluster);
@@ -193,6 +198,7 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
     node::run(config, early, stop).map_err(|error| with_etcds_remedy(error, id, member.self_repair))
 }
 
+/// Rewords a start error for etcd's operators, with a hexadecimal ID and, for corruption, a remedy.
 fn with_etcds_remedy(error: StartError, id: ReplicaId, self_repair: bool) -> Box<dyn Error> {
     match (error.damage(), error) {
         (Some(damage), _) => {

@@ -1,4 +1,8 @@
-//! Everything that this program derives from etcd's settings, without reading files or clocks.
+//! Everything that `gryadka-etcd` derives from etcd's settings, without reading files or clocks.
+//!
+//! The server and its subcommands begin by building a `Plan` from the `RawSettings`, which are
+//! etcd's flags, variables and configuration file. A `Deployment` describes a node, in the form
+//! that the `gryadka` binary reads from a JSON file. A *conversion* imports etcd's data directory.
 
 use std::num::NonZeroU64;
 use std::time::Duration;
@@ -43,7 +47,8 @@ pub struct Plan {
     pub skips_v2_keys: bool,
     /// Whether a cluster that awaits a restore is bootstrapped only by all its initial members.
     pub restore_needs_all: bool,
-    /// An ignored source that names a data directory, if the member uses the default one.
+    /// A setting that names a data directory but has no effect, if the member therefore uses the
+    /// default directory. The start fails unless that directory exists.
     pub ignored_data_dir: Option<String>,
     /// The node's settings, without the replica and the certificates, which need files.
     pub node: NodeConfig,
@@ -51,6 +56,7 @@ pub struct Plan {
     pub peer_tls: Option<Certificates>,
     pub logging: Logging,
     pub audit_log: Option<std::path::PathBuf>,
+    /// Messages about the settings, which are logged once the logger has started.
     pub notes: Vec<Note>,
 }
 
@@ -62,9 +68,11 @@ pub struct Member {
     pub peer_url: HttpUrl,
     pub raft: RaftSettings,
     pub threads: Option<Threads>,
+    /// Whether a corrupt, missing or stale store is replaced with the other members' data.
     pub self_repair: bool,
     pub await_restore: bool,
     listen: Listen,
+    /// A request that takes this long is logged.
     slow: Duration,
 }
 
@@ -113,6 +121,7 @@ impl Plan {
         let mut client_tls =
             plan_tls(Side::Client, &["listen-client-urls", "listen-client-http-urls"])?;
         let peer_tls = plan_tls(Side::Peer, &["listen-peer-urls", advertised])?;
+        // With auto-TLS, the self-signed certificate must also cover the advertised hosts.
         if let Some((hosts, _)) = client_tls.as_mut().and_then(|tls| tls.generated.as_mut()) {
             hosts.extend(urls(given, "advertise-client-urls")?.into_iter().map(|it| it.host));
         }
@@ -197,7 +206,8 @@ impl Member {
         Duration::from_millis(self.raft.election_ms.max)
     }
 
-    /// Builds the `Deployment`. It skips a file's validation, as etcd permits more names and URLs.
+    /// Builds the `Deployment`. It is not validated as a deployment file would be, because etcd
+    /// permits more names and URLs.
     pub fn deployment(&self, Identity { id, members, join }: Identity) -> Deployment {
         let raft = RaftActor { id, members, join, snapshot_dir: None, settings: self.raft };
         let actors = Actors { raft: Some(raft), ..Actors::default() };
@@ -208,6 +218,7 @@ impl Member {
         Deployment {
             data_dir: self.layout.own(),
             listen: self.listen.clone(),
+            // As in etcd, listeners that other machines can reach need no authentication.
             insecure: true,
             slow_ms: NonZeroU64::new(self.slow.as_millis().max(1) as u64),
 

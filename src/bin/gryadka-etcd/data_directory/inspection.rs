@@ -1,5 +1,9 @@
 //! Finds out whose data a data directory holds: etcd's, this server's or nobody's. `read_facts` and
 //! `inspect` gather the evidence, and [`raft::bootstrap::etcd::directory`] decides.
+//!
+//! This server can start on etcd's directory. It then *converts* etcd's files into its own store,
+//! and *guards* the directory, which locks etcd out. Release 0.3.0 left etcd's files in place after
+//! a conversion, so such files may be either stale leftovers or newer data.
 
 use std::fs;
 use std::path::Path;
@@ -17,7 +21,9 @@ use crate::data_directory::identity::{JOINED, STORE};
 use crate::data_directory::layout::{Layout, failed};
 use crate::plan::Member;
 
+/// The file with an initial member's durable state while it bootstraps its cluster.
 pub const RECORD: &str = "founding.json";
+/// The identity file of a member that release 0.3.0 converted.
 pub const CONVERTED: &str = "converted.json";
 /// How long copying a few small files may take. Times within this span may come from one copy.
 const COPY_TIME: Duration = Duration::from_millis(500);
@@ -45,7 +51,7 @@ pub fn read_facts(Member { layout, peer_url, .. }: &Member) -> Result<Facts, Str
 
 /// Runs a check that `owner` needs for its decision, and records the result in `responses`. With
 /// `is_dry` it opens no store, since that may write. It then assumes that an existing store has
-/// served, and that any change to etcd's database is newer data.
+/// been part of a cluster, and that any change to etcd's database is newer data.
 pub fn inspect(
     layout: &Layout,
     inspection: Inspection,
@@ -116,11 +122,13 @@ pub fn explain(layout: &Layout, error: Error) -> String {
     }
 }
 
-/// Whether etcd's files are still those that release 0.3.0 converted, perhaps defragmented.
+/// Whether etcd's files still hold the data that release 0.3.0 converted, perhaps defragmented.
+/// `file_digest` is the digest that etcd's database had at that conversion.
 fn is_left_over(layout: &Layout, file_digest: u64, is_dry: bool) -> Result<bool, String> {
     if !layout.database().exists() {
         return Ok(true);
     }
+    // `false` makes this fail while etcd is running.
     let source = match Source::open(layout, false) {
         Ok(source) => source,
         // An operator may have deleted some of etcd's files, so compare only the database.
@@ -139,6 +147,8 @@ fn is_left_over(layout: &Layout, file_digest: u64, is_dry: bool) -> Result<bool,
     if is_identical || is_dry {
         return Ok(is_identical);
     }
+    // The file differs, so compare its contents and etcd's last Raft index with what the store
+    // recorded at the conversion.
     let digest = source.read_database(|_| (), discard)?.digest();
     let disk = Disk::open(&layout.own().join(STORE)).map_err(|error| error.to_string())?;
     let converted = StoreBuilder::converted_from(&disk).map_err(|error| error.to_string())?;

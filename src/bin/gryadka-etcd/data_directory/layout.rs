@@ -11,6 +11,9 @@
 //! | `gryadka-undone-N/` | the same, after `undo-conversion` |
 //!
 //! etcd's files stay inside their directories, because each of these may be a mount point.
+//!
+//! `gryadka-etcd` can start on etcd's data directory. It *converts* etcd's data into its own
+//! format, and then installs the guard, because etcd would otherwise serve the outdated data.
 
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io::{self, ErrorKind};
@@ -47,10 +50,12 @@ impl Layout {
         self.data_dir.join("member")
     }
 
+    /// The directory with this server's data, `member/gryadka`.
     pub fn own(&self) -> PathBuf {
         self.data_dir.join(OWN_DIRECTORY)
     }
 
+    /// The directory in which a conversion builds the data. It is renamed to `own` when complete.
     pub fn staged(&self) -> PathBuf {
         self.member().join("gryadka.converting")
     }
@@ -156,6 +161,8 @@ impl Layout {
             return Ok(());
         }
         let (stem, unfinished) = (snap.join(SET_ASIDE), snap.join(SETTING_ASIDE));
+        // `of_snap` and `of_wal` hold the files that the latest `guard` set aside. If it was
+        // interrupted, the WAL's directory already has the number that `unfinished` would have got.
         let (of_snap, finished) = match last_numbered(&stem) {
             Some((_, last)) if !unfinished.exists() => (last.clone(), last),
             Some(_) | None => (unfinished, free_name(&stem)),

@@ -1,6 +1,11 @@
 //! Executes the [plans](raft::bootstrap::etcd::directory) that make a data directory ready for a
 //! replica. `prepare` alternates between reading the directory and executing the actions planned
 //! for it, such as converting etcd's data, bootstrapping a cluster or joining a running one.
+//!
+//! It runs at every start of `gryadka-etcd`, before the node starts. To bootstrap, the initial
+//! members choose the cluster's initial state, a `BootstrapRecord`, by single-decree Paxos. A
+//! `Candidate` is one member's state in that agreement, and a `Record` stores both in a file. A
+//! `Nonce` is the random ID of a member's store.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -36,8 +41,8 @@ const FOUNDED: &str = "founded.json";
 const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns the member's identity and whether it has data. Afterwards etcd cannot use the directory.
-/// `forces_new_cluster` says that `--force-new-cluster` takes effect at this start. `early` gets
-/// what the node can take over.
+/// `forces_new_cluster` says that `--force-new-cluster` takes effect at this start. `early` holds
+/// the client ports and the store that are already open, for the node to take over.
 pub fn prepare(
     plan: &Plan,
     context: &Arc<Context>,
@@ -51,6 +56,7 @@ pub fn prepare(
         let actions = directory::plan(&read_facts(&plan.member)?, &flags, &responses);
         for action in actions.map_err(|error| explain(layout, error))? {
             match action {
+                // `false`: this is not a dry run.
                 Action::Inspect(inspection) => inspect(layout, inspection, false, &mut responses)?,
                 Action::Guard => layout.guard()?,
                 Action::Discard => discard(layout)?,
@@ -80,6 +86,7 @@ pub fn prepare(
     }
 }
 
+/// Asks the running cluster for the ID under which this member was added.
 fn look_up(plan: &Plan, context: &Arc<Context>) -> Result<Identity, String> {
     let Ok(Bootstrap::Existing { own, others }) = &plan.bootstrap else { unreachable!("it joins") };
     let (id, members) =
@@ -101,6 +108,8 @@ fn discard(layout: &Layout) -> Result<(), String> {
     if own.exists() { rename(&own, &staged).and_then(|()| remove(&staged)) } else { Ok(()) }
 }
 
+/// Builds this server's store from etcd's files. It appears under its final name only when
+/// complete.
 fn convert(layout: &Layout, bcrypt_cost: u32, skips_v2_keys: bool) -> Result<Candidate, String> {
     let (source, began) = (Source::open(layout, false)?, Instant::now());
     let (own, staged) = (layout.own(), layout.staged());
@@ -126,6 +135,9 @@ fn convert(layout: &Layout, bcrypt_cost: u32, skips_v2_keys: bool) -> Result<Can
     converted
 }
 
+/// Agrees with the other initial members on a new cluster, and records the result. With `is_alone`,
+/// this member is the only one. `member_urls` are the URLs at which it has seen members of an
+/// existing cluster. If it turns out to have lost its data, it records its identity to rejoin.
 fn bootstrap(
     plan: &Plan,
     context: &Arc<Context>,
@@ -221,6 +233,8 @@ fn write_record(own: &Path, record: &Record) -> Result<(), String> {
 }
 
 /// Prepares an initial member's store for the initial cluster state that the members agreed on.
+/// `keeps_state` says that the member already has that state. Otherwise its store stays empty until
+/// the first leader sends a snapshot.
 fn seed(own: &Path, record: Record, keeps_state: bool) -> Result<Disk, String> {
     let Record { candidate, bootstrap_record, .. } = record;
     let BootstrapRecord { cluster, origin, urls, founders } =

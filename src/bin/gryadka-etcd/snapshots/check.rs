@@ -1,5 +1,9 @@
 //! `--check-return`: reports what would block the way back to etcd, without changing anything. The
 //! running member measures its data, because no other process may open its store.
+//!
+//! The *way back* from `gryadka-etcd` to etcd is `snapshot save` followed by `snapshot restore`.
+//! `WayBack` is the member's measurement, and `Quota` is etcd's limit on the size of its database.
+//! A `Finding` is `Ok` for a note, and `Err` for a problem that blocks the way back.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
@@ -23,7 +27,7 @@ use crate::plan::Plan;
 
 /// etcd allocates two files of this size for its WAL when it starts.
 const WAL_BYTES: u64 = 64_000_000;
-/// The member visits every version of every key, perhaps several times.
+/// The timeout for the measurement, which visits every version of every key, perhaps several times.
 const MEASURE_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// Returns the text to print, and whether the way back will work. `release` is etcd's minor version.
@@ -39,6 +43,7 @@ pub fn check(mut given: RawSettings, release: Option<u8>) -> (String, bool) {
             Err(why) => findings.push(Err(why)),
         }
     }
+    // If the release is unknown, check for etcd 3.5, 3.6 and 3.7.
     let releases = release.or_else(installed_release).map_or(vec![5, 6, 7], |it| vec![it]);
     findings.extend(judge_settings(&given, &releases, found.as_ref()));
     for finding in findings {
@@ -87,6 +92,7 @@ fn judge_settings(given: &RawSettings, releases: &[u8], found: Option<&WayBack>)
     findings.chain([Ok(scope)]).collect()
 }
 
+/// Asks the running member, through its peer listener, what `snapshot save` would write.
 fn ask_member(plan: &Plan, quota: Quota) -> Result<WayBack, String> {
     let (layout, url) = (&plan.member.layout, &plan.member.peer_url);
     if !layout.own().exists() {
@@ -118,6 +124,7 @@ fn ask_member(plan: &Plan, quota: Quota) -> Result<WayBack, String> {
     Err(format!("the member at {url} has not measured its data: {why}"))
 }
 
+/// Judges the member's data: what the snapshot would lack, and whether the disks have room.
 fn judge(found: &WayBack, quota: Quota, layout: &Layout) -> Vec<Finding> {
     let mut findings = vec![left_out(found.fit, quota).map(|left_out| match left_out {
         Some(history) => format!("the snapshot will lack {history}"),
@@ -129,6 +136,7 @@ fn judge(found: &WayBack, quota: Quota, layout: &Layout) -> Vec<Finding> {
         findings.push(Err(line.into()));
     }
     let (size_bytes, snap, wal) = (found.fit.size_bytes, layout.snap(), layout.wal());
+    // The snapshot file is assumed to go into the working directory.
     let needs = [(Path::new("."), size_bytes), (&snap, size_bytes), (&wal, 2 * WAL_BYTES)];
     findings.extend(check_space(needs).unwrap_or_else(|why| vec![Err(why)]));
     findings

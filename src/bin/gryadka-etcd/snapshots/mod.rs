@@ -1,8 +1,12 @@
-//! `snapshot save` and `snapshot restore`, on the directory of a stopped member.
+//! `snapshot save` and `snapshot restore`, on the directory of a stopped member. They take a
+//! cluster from `gryadka-etcd` back to etcd: one snapshot is saved, and restored on every member.
 //!
 //! A restore stages etcd's files, sets this server's data aside, and finally puts the database in
 //! place of the guard (the directory at `snap/db`). Until then etcd cannot start, and the command
 //! can be repeated from any point.
+//!
+//! A snapshot's `Provenance` records its cluster and that cluster's members. `Quota` is etcd's
+//! limit on the size of its database. The *switch* is the earlier move from etcd to this server.
 
 pub mod check;
 mod comparison;
@@ -48,6 +52,7 @@ impl MemberData {
     fn current(member: &Member) -> Result<Option<MemberData>, String> {
         let own = member.layout.own();
         match survey(member, false)? {
+            // Release 0.3.0 converted this member, and kept its identity in a different file.
             (_, Owner::Converted(identity)) => {
                 identity::write(&identity, &own).and_then(|()| MemberData::read(&own))
             }
@@ -72,8 +77,8 @@ impl MemberData {
     }
 }
 
-/// Saves the member's data, including Raft entries that may not have been committed. Only this
-/// step shortens the history, so that all members restore the same.
+/// Saves the member's data, including Raft entries that may not have been committed. History that
+/// does not fit the quota is dropped here and not in `restore`, so that all members get the same.
 pub fn save(member: &Member, quota: Quota, file: &Path) -> Result<String, String> {
     let layout = &member.layout;
     as_owner(layout, || {
@@ -121,6 +126,8 @@ fn learners_setting(count: usize) -> Option<String> {
 }
 
 /// Leaves a directory from which etcd starts with the snapshot's data and the current members.
+/// Unless `drops_later_writes` is set, it fails if the member may have writes that the snapshot
+/// lacks.
 pub fn restore(
     member: &Member,
     quota: Quota,
@@ -159,6 +166,7 @@ pub fn restore(
         // URL. etcd's data counts only if the member missed the switch; otherwise it is an error.
         let listed = match (&held, etcd) {
             (Some(held), _) => members.iter().find(|it| it.id == held.id),
+            // `of` is etcd's cluster ID, and `false` means that etcd has not run since a rollback.
             (None, Some((id, of, false))) if was_down(id) && of != cluster => {
                 members.iter().find(|it| it.id == id)
             }
@@ -244,7 +252,8 @@ fn revisions_to_skip(held: Option<&MemberData>, snapshot: &Database) -> io::Resu
 }
 
 /// Returns three things about etcd's data: the member ID, the cluster ID, and whether etcd may have
-/// run on it since a rollback. `None` if there is no such data, or it is an unused restore.
+/// run on it since a rollback from this server. `None` if there is no such data, or if it comes
+/// from a restore that etcd has not used.
 fn etcd_that_ran(layout: &Layout) -> Result<Option<(u64, u64, bool)>, String> {
     if layout.snap().join(STAGED).join("db").exists() {
         return Ok(None);
@@ -281,6 +290,8 @@ fn cluster_id(snapshot: &File, members: &[Listed], skipped_revisions: i64) -> io
     Ok(hash.digest().max(1))
 }
 
+/// Replaces the directory's contents with etcd's files. With `is_own`, this server's data belongs
+/// to a cluster, so it is set aside instead of deleted.
 fn install(layout: &Layout, new: &NewMember, data: &Database, is_own: bool) -> Result<(), String> {
     let [snap, wal] = [layout.snap(), layout.wal()].map(|it| it.join(STAGED));
     layout.guard()?;
@@ -316,6 +327,8 @@ pub fn as_owner(
     result.and_then(|said| given.map(|()| said))
 }
 
+/// When run as root, gives root's files to the directory's owner, so that the server can open them.
+/// It skips files with several hard links, which may also exist outside the directory.
 fn give_back(layout: &Layout) -> Result<(), String> {
     let owners = [layout.member(), layout.data_dir.clone()].map(|it| fs::metadata(it).ok());
     let owner = owners.into_iter().flatten().find(|it| it.uid() != 0);
