@@ -264,7 +264,9 @@ impl Command {
 
 fn main() {
     gryadka::process::end_on_panic();
+    // `lock` starts this binary again for its helper processes, which do their job here and exit.
     cli::run_if_lock_guard();
+    // As in etcdctl, options may precede the command. Commands that this tool lacks get advice.
     let words = etcdctl::with_command_first(std::env::args_os().collect());
     if let Some(error) = etcdctl::redirection(&words) {
         fail(EXIT_BAD_CONFIG, error);

@@ -1,5 +1,8 @@
-//! The steps of a backup and a restore that call the cluster. `transfer.sh` uploads and downloads
-//! the backup. These steps and that script communicate through the scratch files named below.
+//! The steps of the Helm chart's backup and restore jobs that call the cluster. `transfer.sh`
+//! uploads and downloads the backup. These steps and that script run one after another in the same
+//! pod, and communicate through the scratch files named below.
+//!
+//! A backup runs `Save` and the upload. A restore runs `Check`, the download, and `Restore`.
 
 use std::fs;
 use std::time::Duration;
@@ -17,6 +20,7 @@ const BACKUP: &str = "backup";
 const CLUSTER_ID: &str = "cluster-id";
 /// A marker file that exists if the backup has no keys.
 const EMPTY: &str = "empty";
+/// A marker file that exists if the cluster has responded to `Check`.
 const STATUS: &str = "status";
 /// A marker file that exists if the cluster waits for a restore, or has an unfinished one.
 const WANTED: &str = "wanted";
@@ -58,6 +62,7 @@ pub async fn run(release: &Release, command: Command) -> Result {
             write(CLUSTER_ID, cluster)?;
             write(STATUS, String::new())?;
             let is_wanted = status["awaited"] == true || !status["unfinished"].is_null();
+            // The restore mark is a number that each restore raises, so 0 means that none has run.
             match (is_wanted, status["mark"] == 0) {
                 (true, _) => write(WANTED, String::new()),
                 (false, false) => write(RESTORED, String::new()),

@@ -4,7 +4,8 @@
 //!
 //! A `Release` is the Helm release, but in `finished_release`, the word means a version of gryadka.
 //! A release's *identity* is its protocol and whether it has TLS, and `values` is a digest of its
-//! Helm values.
+//! Helm values. `replicas` is the count in those values. `rendered_replicas` is the count in the
+//! new manifest, which is higher if the scale-down is left to `apply`.
 
 use std::time::Duration;
 
@@ -109,7 +110,8 @@ pub async fn prepare(release: &Release, arguments: Prepare) -> Result {
             Verdict::Reject(why) | Verdict::RejectUnlessMended(why) => return Err(why),
         }
     }
-    // The change would delete members' pods, so remove those members from the cluster now.
+    // The change would delete members' pods, so remove those members from the cluster now. Then
+    // wait for a quorum, and on CASPaxos re-replicate the keys (a *rescan*).
     let decide = |wanted: &DesiredState, facts: &Facts, tried: &AttemptedSteps| {
         let unfinished = match facts.members.are_confirmed {
             true => facts.members.needs_rescan.then_some(Step::Rescan),

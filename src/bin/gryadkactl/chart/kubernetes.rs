@@ -1,4 +1,7 @@
 //! A Helm hook's calls to the Kubernetes API. The script `kubernetes.sh` sends the requests.
+//!
+//! The hooks are jobs that scale and upgrade the cluster's StatefulSet. A `Release` has the Helm
+//! release's settings, and an `Ordinal` is a pod's number in the StatefulSet.
 
 use cli::helm_rollout::{Kind, Ordinal, Pod};
 use serde_json::{Value, json};
@@ -9,6 +12,7 @@ use super::release::Release;
 
 /// The name of the server's container. It is found by name, as a webhook may add others before it.
 const CONTAINER: &str = "gryadka";
+/// The pod label that the clients' Service selects.
 const SERVING_LABEL: &str = "gryadka-serving";
 /// Annotations of the StatefulSet: the digests of the Helm values with and without `replicas`, and
 /// the ID of the only hook that may act.
@@ -75,6 +79,7 @@ pub fn parse_pod(pod: &Value, revision: Option<&str>) -> Pod {
         return Pod::default();
     }
     let has_volume = |name| !named(&pod["spec"]["volumes"], name).is_null();
+    // Only CASPaxos pods have a Redis port.
     let is_raft = named(&named(&pod["spec"]["containers"], CONTAINER)["ports"], "redis").is_null();
     Pod {
         exists: true,
@@ -182,6 +187,7 @@ impl Kubernetes<'_> {
         self.patch(&self.set_path(), json!({ "spec": { "replicas": replicas } })).await
     }
 
+    /// Removes the hook as the field manager of `replicas`; see `StatefulSet::owns_replicas`.
     pub async fn disown_replicas(&self, StatefulSet(set): &StatefulSet) -> Result {
         let others = items(&set["metadata"]["managedFields"]).filter(|it| !is_own_spec(it));
         let version = &set["metadata"]["resourceVersion"];
@@ -221,6 +227,7 @@ impl Kubernetes<'_> {
         deleted.map(drop)
     }
 
+    /// Returns the size that the pod's PersistentVolumeClaim requests. `claim_size` sets it.
     pub async fn claimed_size(&self, n: Ordinal) -> Result<Value> {
         let claim = self.call("GET", &self.claim_path(n), None).await?;
         Ok(claim["spec"]["resources"]["requests"]["storage"].clone())

@@ -1,4 +1,8 @@
-//! Reads and changes the members of a release's cluster.
+//! Reads and changes the members of a Helm release's cluster, for the chart's hooks and pods.
+//!
+//! An `Ordinal` is a pod's number in the StatefulSet. On Raft, the members are managed through
+//! etcd's API. On CASPaxos, pod N runs the acceptor `aN`, and the members are the acceptors in the
+//! configuration's prepare and accept lists. An *unsettled* member is still being added or removed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -78,6 +82,7 @@ pub async fn read(release: &Release, n: Ordinal, are_confirmed: bool) -> Result<
             let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
             let (name, peer_url) = (text(&member["name"]), text(&member["peerURLs"][0]));
             // A member that has never run has no name yet, so take the pod's name from its URL.
+            // In `http://POD.REST`, the fourth part is `POD`.
             let host = peer_url.split(['/', '.', ':']).nth(3).unwrap_or_default();
             let ordinal = release.ordinal(if name.is_empty() { host } else { &name });
             members.all.extend(ordinal);
@@ -117,6 +122,7 @@ pub async fn add(release: &Release, view: &View, n: Ordinal) -> Result {
 }
 
 pub async fn remove(release: &Release, view: &View, n: Ordinal) -> Result {
+    // `replicas` is empty on CASPaxos.
     let Some((id, _)) = view.replicas.iter().find(|(_, it)| it.ordinal == Some(n)) else {
         return change_acceptors(release, view, "shrink", Some(n)).await;
     };

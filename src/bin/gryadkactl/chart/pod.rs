@@ -3,6 +3,9 @@
 //! [`start`] is the container's entry point. It compares the pod's volume with the cluster's
 //! members to decide whether the server resumes, joins or bootstraps, and then execs the server.
 //! [`attend`] runs alongside the server. An operator runs [`recover`] after the quorum is lost.
+//!
+//! A `Release` has the Helm release's settings, and `own` is this pod's number in the StatefulSet.
+//! A `View` is the membership as a running pod reports it.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -76,6 +79,7 @@ impl Volume<'_> {
         Some(names.filter_map(|name| name.get(1..)?.parse().ok()).collect())
     }
 
+    /// Whether the volume still has a former member's data, which `settle` has moved aside.
     fn has_former_data(&self) -> bool {
         !self.directories(&former(None)).is_empty()
     }
@@ -270,6 +274,7 @@ fn initial_cluster(
 async fn recover_replica(volume: &Volume<'_>, mut server: Command, own: Ordinal) -> Result {
     server.args(initial_cluster(volume.0, own, None, [own].into())).arg("--force-new-cluster");
     let mut child = server.spawn().map_err(|error| error.to_string())?;
+    // 2381 is the chart's metrics port, which has no TLS.
     while !is_ready("http://127.0.0.1:2381").await {
         if !matches!(child.try_wait(), Ok(None)) {
             return volume.mark(RECOVERS, false).and(Err("the recovery has failed".into()));
@@ -307,6 +312,7 @@ pub async fn attend(release: &Release, own: Ordinal, mut loaded: u64) -> Result 
         }
         if volume.has_former_data()
             && is_ready(&release.url(own)).await
+            // `true` asks for a membership that a quorum confirms.
             && let Ok(view) = members::read(release, own, true).await
             && view.listing(own).place == ListedMember::Started
             && view.members.unsettled.is_empty()

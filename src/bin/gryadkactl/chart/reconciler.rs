@@ -136,6 +136,7 @@ impl<'a> Reconciler<'a> {
                     .await
                     .unwrap_or_default();
                 pod.cluster = version["clusterId"].as_str().map(String::from);
+                // `wire` is the version of the protocol between nodes.
                 pod.version =
                     version["gryadka"].as_str().map(String::from).zip(version["wire"].as_u64());
             }
@@ -202,6 +203,7 @@ impl<'a> Reconciler<'a> {
             }
             Step::ConfirmUsers(n) => {
                 let version = survey.facts.pods[n as usize].version.as_ref();
+                // Whether the pod runs the same `gryadkactl` as this hook.
                 let has_hooks_tools = kubernetes::copies_tools(&survey.pods[n as usize])
                     || version.is_none_or(|(release, _)| release == env!("CARGO_PKG_VERSION"));
                 caspaxos_users::confirm(release, n, has_hooks_tools).await

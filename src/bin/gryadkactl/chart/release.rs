@@ -1,4 +1,7 @@
 //! The settings of a Helm release, and the addresses and credentials that follow from them.
+//!
+//! The chart's scripts pass these settings as options to every `gryadkactl chart` command. An
+//! `Ordinal` is a pod's number in the StatefulSet.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -115,7 +118,8 @@ impl Release {
         }
     }
 
-    /// The password as releases up to 0.6.0 set it, with any byte order mark or carriage return.
+    /// The password as gryadka 0.6.0 and earlier set it, with any byte order mark or carriage
+    /// return. A cluster that such a version set up may still expect this form.
     pub fn verbatim_password(&self, key: &str) -> String {
         let text = fs::read_to_string(self.passwords().join(key));
         let text = text.or_else(|_| self.password(key)).unwrap_or_default();

@@ -1,4 +1,8 @@
 //! `gryadkactl acceptors`: shows and changes the acceptors of a running cluster.
+//!
+//! A CASPaxos proposer has one list of acceptors for the prepare phase and one for the accept
+//! phase, each with a quorum size. A membership change edits them in single steps, with a *rescan*
+//! of every key in between. This file only parses the arguments; `cli::boxed` does the work.
 
 use std::time::Duration;
 
@@ -215,6 +219,8 @@ async fn step(step: SingleStep, single: Single) -> Result<(), ControlError> {
     boxed::step(&open(&options, Effect::Writes)?, step, &at, &acceptor, quorum).await
 }
 
+/// Loads the cluster file. `effect` says how much harm the command could do to the wrong cluster,
+/// which decides how strictly the environment variables must agree on the cluster.
 fn open(
     Options { cluster, timeout }: &Options,
     effect: Effect,

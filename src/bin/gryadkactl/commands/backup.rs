@@ -1,4 +1,8 @@
 //! `gryadkactl backup`, `export-etcd` and `restore`.
+//!
+//! This file only parses the arguments; `cli::boxed` does the work. A command's `Effect` is the
+//! harm that it could do to the wrong cluster, and decides how strictly the cluster must be named.
+//! A backup counts as `Writes`, because it may replace a saved copy.
 
 use std::path::{Path, PathBuf};
 
@@ -187,6 +191,7 @@ pub fn run(Backup { nodes, etcd, verify, follow, following, file }: Backup) -> !
             say(&format!("{} keys", verify_backup(&file)?));
             return Ok(());
         };
+        // The server of `--etcd` may be a real etcd, whose keys must be listed through the v2 API.
         let save = async |path: &Path| match is_one_server {
             true => {
                 boxed::back_up_listed(&settings.endpoints(settings.timeouts.request).await[0], path)

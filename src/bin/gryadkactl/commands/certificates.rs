@@ -64,6 +64,7 @@ pub fn run(arguments: Certificates) -> ! {
         refuse(format!("{name:?} cannot be a user name: the CA or a node already uses it"));
     }
     if let Some(name) = &arguments.client {
+        // Validate the name by the rules of the users file. The role is a placeholder.
         let user = User { role: Role::Read, keys: None, token: None };
         Users([(name.clone(), user)].into())
             .check()
@@ -79,6 +80,7 @@ pub fn run(arguments: Certificates) -> ! {
     }
 }
 
+/// Issues the certificates. `first` has the first node's TLS files, whose CA signs all of them.
 fn make(
     arguments: &Certificates,
     cluster: &Cluster,
@@ -109,6 +111,7 @@ fn make(
     Ok(())
 }
 
+/// The host names and IP addresses that a node's certificate must cover.
 fn hosts(node: &Deployment) -> Vec<String> {
     let urls = [node.peer_url(), node.client_url(), node.admin_url()];
     let mut hosts: Vec<String> =

@@ -172,6 +172,7 @@ fn load(file: &Path) -> Result<ChaosControl, ControlError> {
     for deployment in cluster.in_order() {
         let name = deployment.node.clone();
         let Some(admin) = deployment.admin_url() else {
+            // Skip a node that serves no clients, such as one with only an acceptor.
             if deployment.serving().is_none() {
                 continue;
             }

@@ -71,7 +71,8 @@ pub struct Arguments {
     command_timeout: Option<Duration>,
 }
 
-/// An existing file goes before an address of the same spelling.
+/// Opens one side of the comparison. An existing file takes precedence over an address with the
+/// same spelling. `request` is the request timeout.
 async fn operand(word: OsString, credentials: Credentials, request: Duration) -> Operand {
     let path = Path::new(&word);
     if is_stream(path) || path.exists() {
@@ -85,7 +86,7 @@ async fn operand(word: OsString, credentials: Credentials, request: Duration) ->
     let timeouts = Timeouts { dial: Timeouts::default().dial.min(request), request };
     let settings = Nodes::at(addresses, credentials).settings_with(Effect::Reads, timeouts);
     let cluster = settings.open().await.unwrap_or_else(|error| fail(EXIT_BAD_CONFIG, error));
-    // Finding the scheme of the endpoints may have selected certificates.
+    // Use the process's certificates, because `open` installs some if it finds that TLS is needed.
     Operand::member_of(&cluster, Security { tls: Security::tls_of_process(), ..settings.security })
 }
 

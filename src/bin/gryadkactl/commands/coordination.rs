@@ -1,4 +1,7 @@
 //! `gryadkactl watch`, `lock` and `elect`.
+//!
+//! This file only parses the arguments; the `cli` crate does the work. *v2* and *v3* are etcd's two
+//! APIs, which have separate keys.
 
 use std::ffi::OsString;
 use std::time::Duration;
@@ -172,7 +175,7 @@ pub fn watch(Watch { target, key, prefix, recursive, initial, count, write }: Wa
 /// Which keys a lock or an election uses.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Keyspace {
-    /// Those of every API that the nodes serve.
+    /// The keys of every API that the nodes serve.
     Served,
     V3,
 }
@@ -195,6 +198,7 @@ pub fn elect(Elect { contender, value, observe, .. }: Elect, keyspace: Keyspace)
     runtime::run(shown, KeyError::exit_status, "interrupted")
 }
 
+/// Takes the lock with `value` as its contents, runs the command while holding it, and exits.
 fn contend(
     Contender { target, key, ttl, wait }: Contender,
     value: String,

@@ -78,10 +78,14 @@ struct Source {
 }
 
 impl Source {
+    /// Connects to etcd. The `--source-*` options take precedence over etcdctl's variables
+    /// (`theirs`). An address without a scheme uses TLS if an option names a certificate, or if
+    /// etcdctl's variables set up TLS and a probe shows that etcd needs it.
     async fn connect(self) -> Result<EtcdSource, ControlError> {
         let invalid = |why: &dyn Display| ControlError::Arguments(why.to_string());
         let (own, address) = (self.source_cert.zip(self.source_key), &self.address);
         let has_option = self.source_cacert.is_some() || own.is_some();
+        // `resolve(true)` defaults to https, so only an explicit `http://` is rejected.
         if has_option && address.resolve(true).url().starts_with("http:") {
             return Err(invalid(
                 &"use https://SOURCE with --source-cacert, and http://SOURCE without",
@@ -144,8 +148,10 @@ pub fn run(Arguments { nodes, into, output, merge, bump, allow_open, source }: A
             super::backup::report(&path, &format!("{keys} keys"));
             return Ok(());
         }
+        // etcdctl's variables describe the source here, so the target must not use them.
         let nodes = nodes.or_only("--into", into).ignoring_etcdctl();
         let target = nodes.settings(Effect::Destroys).open_destructive().await?;
+        // The *bump* is how many revision numbers the target skips, so that none is reused.
         let bump = bump.given().or(Some(Bump::DEFAULT));
         let options = RestoreOptions { merge, bump, allows_open: allow_open, ..<_>::default() };
         let written = boxed::import_etcd(&source.connect().await?, &target, options).await?;

@@ -1,4 +1,8 @@
 //! The key commands (`gryadkactl get`, `put` and so on), and `gryadkactl debug`.
+//!
+//! `main` parses a key command and calls `perform`, and `cli::boxed` does the work. A command's
+//! `Effect` is the harm that it could do to the wrong cluster, and decides how strictly the cluster
+//! must be named.
 
 use std::fs::File;
 use std::io::{Read, stdin};
@@ -69,6 +73,8 @@ impl Target {
         self.nodes.settings_with(effect, Timeouts::within(self.timeout()))
     }
 
+    /// The timeout from the options, else from `GRYADKA_TIMEOUT`, else from etcdctl's variable.
+    /// That variable applies only if no option or `GRYADKA_` variable names the nodes.
     fn timeout(&self) -> Duration {
         let etcdctls = self.nodes.follows_etcdctl().then_some("ETCDCTL_COMMAND_TIMEOUT");
         let ours = self

@@ -1,4 +1,7 @@
 //! `gryadkactl history` and `revert`. Only v3 keys have a history, so the word `v3` is optional.
+//!
+//! This file only parses the arguments; the `cli` crate does the work. An *archive* is a directory
+//! of backups and later changes, which `gryadkactl backup --follow` maintains.
 
 use std::path::PathBuf;
 
@@ -11,6 +14,7 @@ use super::v3_options::{Options, READING, bytes};
 use crate::connection::variables::Effect;
 use crate::runtime;
 
+/// The message for Ctrl-C during a revert. `READING` is the message for a command that only reads.
 const REVERTING: &str = "interrupted; some keys may be reverted. To go on, repeat the command with the revision that it was reverting to";
 
 /// List the past changes of a v3 key with their revisions and times, oldest first
@@ -133,6 +137,7 @@ pub fn revert(arguments: Revert) -> ! {
         allows_open: allow_open,
         to,
         from,
+        // Every existing key was written after revision 0, so 0 leaves them all alone.
         keeps_after: deleted_only.then_some(0).or(keep_after),
         is_confirmed: yes,
     };

@@ -1,4 +1,7 @@
 //! `gryadkactl v3`: the key commands for the etcd v3 keyspace.
+//!
+//! This file only parses the arguments; `cli::boxed` does the work. `Options::run` takes the harm
+//! that the command could do to the wrong cluster (`Effect`), and the message for Ctrl-C.
 
 use std::time::Duration;
 
@@ -160,6 +163,7 @@ pub fn run(command: Command) -> ! {
             options.run(Effect::Reads, READING, async |mut keys| {
                 let when = rev.unwrap_or(When::Current);
                 let revision = boxed::v3_resolve(&mut keys, key.clone(), when).await?;
+                // A time resolves to the last revision up to then, so start at the next one.
                 let start = revision + i64::from(matches!(when, When::Time(_)));
                 boxed::v3_watch(keys, key, prefix, start, count).await
             })

@@ -25,7 +25,8 @@ impl FromStr for Address {
     }
 }
 
-/// Rewrites the forms that Go also accepts: any host in brackets, an empty host, and a URL path.
+/// Rewrites the forms that Go also accepts: any host in brackets, an empty host, and a URL path. An
+/// address may begin with `NAME=`, which is kept.
 fn normalized(text: &str) -> String {
     let (name, url) = text.trim().split_at(text.trim().find('=').map_or(0, |at| at + 1));
     let (scheme, rest) = url.split_at(url.find("://").map_or(0, |at| at + 3));
@@ -51,6 +52,7 @@ impl Address {
         self.resolve(false).url().to_owned()
     }
 
+    /// Returns the endpoint. If the address has no scheme, `has_tls` chooses https.
     pub fn resolve(&self, has_tls: bool) -> Endpoint {
         if self.has_scheme {
             return self.endpoint.clone();

@@ -2,7 +2,7 @@
 //! `GRYADKA_` variables (both are called "ours" below), else from the `ETCDCTL_` variables.
 //!
 //! etcdctl's variables may be set for another cluster. So they never change a connection that works
-//! without them.
+//! without them. The caller, `Nodes::security`, decides when they apply.
 
 use std::env;
 use std::io::{IsTerminal, stdin};
@@ -30,7 +30,7 @@ pub struct Credentials {
     /// The user's password
     #[structopt(long, value_name = "PASSWORD", allow_hyphen_values = true)]
     password: Option<String>,
-    // The manual lists these options of etcdctl.
+    // These options of etcdctl are hidden from `--help`, and documented in the manual.
     #[structopt(long, hidden = true, conflicts_with_all = &["user", "password"])]
     auth_jwt_token: Option<String>,
     #[structopt(long, hidden = true, require_equals = true)]
@@ -44,6 +44,7 @@ pub struct Credentials {
 pub struct Certificates {
     /// The CA file. With `None`, the system's CAs are used.
     pub authority: Option<PathBuf>,
+    /// The client certificate and its private key.
     pub own: Option<(PathBuf, PathBuf)>,
     pub skips_verification: bool,
 }

@@ -2,6 +2,9 @@
 //! variables, which override etcdctl's; `variables` checks that those agree.
 //!
 //! The variables are read here and not by clap, which would not distinguish them from options.
+//!
+//! Commands embed `Nodes` in their arguments, and call `Nodes::settings`. Their `Effect` is the
+//! harm that they could do to the wrong cluster.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -49,7 +52,7 @@ pub struct Nodes {
     /// Never look for other members than those named, as behind a load balancer
     #[structopt(long)]
     no_discovery: bool,
-    // The manual lists these options of etcdctl.
+    // These options of etcdctl are hidden from `--help`, and documented in the manual.
     #[structopt(long, hidden = true, parse(try_from_str = parse_duration))]
     command_timeout: Option<Duration>,
     #[structopt(long, hidden = true, require_equals = true)]
@@ -89,7 +92,8 @@ impl Nodes {
         Nodes { ignores_etcdctl: true, ..self }
     }
 
-    /// Lets the nodes take this long to start, before they show that the variables agree.
+    /// Sets how long to wait for the nodes to start, if their cluster IDs are needed to check that
+    /// the variables name the same cluster.
     pub fn waiting(self, wait: Duration) -> Nodes {
         Nodes { wait, ..self }
     }
@@ -190,6 +194,8 @@ impl Nodes {
     ///   without a TLS option.
     /// - Their login applies only if `may_be_etcdctls`, or if all URLs are https and
     ///   `ETCDCTL_CACERT` verifies them.
+    ///
+    /// The `BareScheme` says whether an address without a scheme uses http or https, or is probed.
     fn security(&self, urls: &[String]) -> Result<(Security, BareScheme), credentials::Error> {
         let (credentials, follows) = (&self.credentials, self.follows_etcdctl());
         let is_etcdctls = !self.ignores_etcdctl && (follows || may_be_etcdctls(urls));

@@ -1,4 +1,7 @@
-//! A command's connection `Settings`, as `nodes` resolves them. They open a `ClusterHandle`.
+//! A command's connection `Settings`, which `Nodes::settings` resolves from its options and the
+//! environment. They open a `ClusterHandle`, through which the command sends its requests.
+//!
+//! The calls to `hints` only record facts for the notes that may follow an error message.
 
 use std::time::Duration;
 
@@ -35,7 +38,8 @@ pub struct Settings {
     /// The option or variable that names the nodes.
     pub source: &'static str,
     pub security: Security,
-    /// Whether there is a login other than `GRYADKA_TOKEN`. `report` warns if it is withheld.
+    /// Whether there is a login other than `GRYADKA_TOKEN`. `report` warns if it is not sent
+    /// because a URL has no TLS.
     pub has_password: bool,
     pub bare_scheme: BareScheme,
     pub timeouts: Timeouts,

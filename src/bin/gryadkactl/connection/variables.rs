@@ -1,4 +1,4 @@
-//! The one rule by which variables choose a command's cluster, if no option does.
+//! Decides how environment variables choose a `gryadkactl` command's cluster, if no option does.
 //!
 //! The first that is set wins: `GRYADKA_CLUSTER`, `GRYADKA_ENDPOINTS`, `ETCDCTL_ENDPOINTS`. A
 //! command then exits unless the overridden variables name the same cluster, because one of them
@@ -44,8 +44,9 @@ fn overridden(source: &str, effect: Effect) -> &'static [&'static str] {
 }
 
 /// Exits unless the variables that `source` overrides name the same cluster as it does: they have
-/// one of its addresses, or their nodes report its cluster ID within `wait`. `ours` gives its
-/// addresses, and is called only if such a variable is set.
+/// one of its addresses, or their nodes report its cluster ID within `wait`. `source` is the option
+/// or variable that chose the nodes. `ours` returns their addresses, and is called only if an
+/// overridden variable is set.
 pub fn require_agreement(
     source: &str,
     ours: impl Fn() -> Vec<Address>,
