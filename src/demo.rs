@@ -1,5 +1,8 @@
 //! The demo: a cluster of three node processes on loopback, and a load generator. The processes,
 //! sockets and disks are real; only the machine is shared.
+//!
+//! `gryadka` runs it when it has no deployment file, and starts each node by running itself with
+//! one.
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
@@ -62,9 +65,11 @@ impl DemoError {
 const NODES: usize = 3;
 /// The largest base port that leaves room for the peer (+100) and admin (+200) listeners.
 pub const HIGHEST_BASE_PORT: u16 = u16::MAX - 200 - NODES as u16;
+/// A node's Redis port is its client port plus this.
 const REDIS_OFFSET: u16 = 50;
 /// Where the nodes keep their data, logs and deployment files.
 const ROOT: &str = "data/demo";
+/// How often the demo checks whether a node has exited.
 const WATCH: Duration = Duration::from_millis(200);
 
 /// Runs the demo until its duration has passed or `stop` resolves.

@@ -1,4 +1,6 @@
 //! `gryadka`: runs a node from its deployment file or, without one, the demo cluster.
+//!
+//! A *deployment file* is one node's JSON configuration, which `gryadkactl deploy` generates.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -118,6 +120,7 @@ fn run_demo(arguments: Arguments) {
         is_quiet: arguments.quiet,
     };
     let stop = async {
+        // Wait for SIGTERM or Ctrl-C. `false` ignores the end of standard input.
         process::told_to_stop(false).await;
     };
     if let Err(error) = demo::run(options, stop) {

@@ -124,6 +124,7 @@ pub fn run(arguments: Arguments) -> ExitCode {
     if let Err(error) = FileKind::Results.check(&directory.join("results.json")) {
         return bad_arguments(&format!("error: {error}"));
     }
+    // The experiment runs in a child process with its own namespaces. Only that child continues.
     if let Some(code) = go_inside() {
         return code;
     }
@@ -139,6 +140,7 @@ pub fn run(arguments: Arguments) -> ExitCode {
     let performed = actix::System::new().block_on(async {
         tokio::select! {
             performed = experiment.perform(&directory, &mut results) => Some(performed),
+            // SIGTERM or Ctrl-C. `false` ignores the end of standard input.
             _ = told_to_stop(false) => None,
         }
     });

@@ -204,6 +204,7 @@ fn main() -> ExitCode {
         Arguments::Compare { one, other } => return experiment::compare(&one, &other),
         Arguments::Check { file } => return check::run(&file),
         Arguments::Up(arguments) => return playground::up(arguments),
+        // `say` sends a command to the control socket of the cluster that `perseus up` runs.
         Arguments::Fault { fault, node } => return playground::say(&format!("{fault} {node}")),
         Arguments::Cut { node } => return playground::say(&format!("isolate {node}")),
         Arguments::Kill { node } => return playground::say(&format!("kill {node}")),
@@ -222,6 +223,7 @@ async fn run_plan(plan: LoadPlan, plot: Option<Plot>) -> ExitCode {
     let mut load = LoadGenerator::start_on(&actix::Arbiter::current(), plan);
     let report = tokio::select! {
         report = load.report() => report,
+        // SIGTERM or Ctrl-C. `false` ignores the end of standard input.
         _ = process::told_to_stop(false) => {
             load.stop();
             load.report().await
@@ -234,7 +236,8 @@ async fn run_plan(plan: LoadPlan, plot: Option<Plot>) -> ExitCode {
     exit_code(&report)
 }
 
-/// Returns the run's exit code. A broken pipe is a success, as a reader like `head` stops early.
+/// Returns the run's exit code. A broken pipe is a success, as a reader like `head` stops early. An
+/// *iteration* is one increment: a read followed by a write.
 fn exit_code(report: &LoadReport) -> ExitCode {
     match report.output_error {
         Some(io::ErrorKind::BrokenPipe) => ExitCode::SUCCESS,

@@ -1,5 +1,6 @@
-//! `raftkvd`: a member of a Raft cluster, configured by its command line alone. `main` turns the
-//! `Arguments` into a deployment and runs it.
+//! `raftkvd`: a member of a Raft cluster, configured by its command line alone. Its basic options
+//! come from etcd's raftexample. `main` turns the `Arguments` into a `Deployment`, the node
+//! configuration that `gryadka` reads from a file, and runs it.
 
 mod rebuild;
 
@@ -276,8 +277,10 @@ fn main() {
         return;
     }
     let mut config = NodeConfig::new(deployment);
-    // raftexample's steps start one member and then three, in the same directories.
+    // raftexample's instructions start one member and then three, in the same directories. The
+    // first member's data is then a cluster of one, so its start must fail.
     config.member.exits_if_wrongly_alone = true;
+    // `false`: do not exit when standard input closes.
     process::run_node(program(), config, false);
 }
 
