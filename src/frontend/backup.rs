@@ -2,6 +2,11 @@
 //!
 //! On Raft the keys are a consistent snapshot. On CASPaxos each key is read separately, and
 //! reflects all writes that were acknowledged before the backup began.
+//!
+//! The HTTP backup route and gRPC's `Maintenance.Snapshot` call `stream` or `stream_etcd`. A
+//! background task then sends the file in chunks, called *parts*, through a bounded channel. The
+//! `nodes` of an export are the keys and directories of the v2 API. `has_users_file` says that the
+//! server has users from a file, which the backup lacks, so the backup is marked as protected.
 
 use std::io::{self, Write};
 use std::sync::Arc;
@@ -82,6 +87,7 @@ impl Local {
     /// Returns what a snapshot in etcd's format holds, and whether there are v2 keys besides.
     pub(crate) fn for_etcd(&self) -> io::Result<(V3Reader, Option<Provenance>, bool)> {
         let (state, mut has_v2_keys) = (self.replica.state(), false);
+        // Returning false stops the export after its first chunk of v2 nodes.
         let look = &mut |nodes: Vec<_>| {
             has_v2_keys |= !nodes.is_empty();
             false
@@ -94,6 +100,7 @@ impl Local {
     }
 }
 
+/// Takes one of the node's permits for concurrent backups, or fails if none is free.
 pub(crate) fn take_turn(context: &Context) -> Result<Grant, ApiError> {
     let why = "this node is already streaming two backups; wait, or use another node";
     context.backups.try_take(1).ok_or_else(|| ApiError::Conflict(why.into()))
@@ -194,6 +201,8 @@ pub(crate) async fn stream(
             state.check_not_restoring().await.map(|()| index)?
         }
     };
+    // The format depends on what the cluster can hold. At the base feature level, it has no TTLs
+    // and no v3 keys.
     let is_raised = state.upgrader().known_level() > FeatureLevel::BASE;
     let format = match state.service.v3() {
         Some(v3) if !v3.auth().is_empty() => Format::WithAuth,
@@ -216,7 +225,8 @@ pub(crate) async fn stream(
             (Err(_), _) => Ok(()),
         };
         drop(turn);
-        // An archive disconnects once it has the v2 keys and the users.
+        // A disconnect is not an error: `gryadkactl backup --follow` disconnects once it has the v2
+        // keys and the users.
         if let Err(why) = written
             && !lines.is_closed()
         {

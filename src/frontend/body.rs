@@ -1,4 +1,7 @@
-//! Request bodies and paths, bounded in size and time.
+//! Reads the bodies and parses the paths of HTTP requests, with limits on size and time.
+//!
+//! A body above `SMALL_BYTES` first needs a `Reservation` from one of the node's memory budgets. A
+//! `Transfer` tracks the client's speed while such a body arrives.
 
 use std::cell::Cell;
 use std::pin::pin;
@@ -29,7 +32,8 @@ const CLIENT_PROGRESS_BYTES: usize = 512 << 10;
 /// The required progress for a batch from another node. It is lower, because the cluster cannot
 /// work without those batches.
 const NODE_PROGRESS_BYTES: usize = 64 << 10;
-/// The largest body of `POST /{id}`: a URL has a host name of up to 253 bytes.
+/// The largest body of `POST /{id}`, which adds a member. It holds a URL, whose host name has up to
+/// 253 bytes.
 pub const MAX_URL_BYTES: usize = 1024;
 /// How long a body may wait for memory.
 pub const MEMORY_TIMEOUT: Duration = Duration::from_secs(7);
@@ -138,8 +142,8 @@ async fn read_all(
     Ok((body.join(), memory))
 }
 
-/// Waits for the memory of a large body. Meanwhile the part of it that a client's buffers can hold
-/// is charged to the share `backlog`, as for a gRPC call.
+/// Waits for the memory of a large body. During the wait, the connection's buffers hold the start
+/// of the body. For a client, those bytes are charged to the `backlog` budget, as for a gRPC call.
 async fn reserve(
     context: &Context,
     budget: &Arc<Budget>,

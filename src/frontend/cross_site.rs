@@ -16,7 +16,7 @@
 //!   127.0.0.1 (DNS rebinding) and then shares the node's origin, but `Host` shows the page's name.
 //!   So a request with an `Origin` must use an IP address, localhost, or a name without a dot,
 //!   which may come from /etc/hosts and cannot be registered. A page's reads have no `Origin`, so
-//!   the listener's `HostRule` stops those.
+//!   a separate check of `Host` against the listener's trusted names (`HostRule`) stops them.
 //!
 //! Clients that are not browsers send neither of the first two.
 

@@ -19,6 +19,8 @@ use super::v2_counts::Operations;
 use crate::frontend::idempotency;
 use crate::frontend::outcome::Outcome;
 
+/// The `api` labels of HTTP requests. `gryadka` is the API of the upstream Gryadka JS, `v2` is
+/// etcd's v2 API, and in `raw` the path is the key and the body is the value.
 const APIS: [&str; 4] = ["gryadka", "admin", "v2", "raw"];
 const METHODS: [&str; 5] = ["GET", "PUT", "POST", "DELETE", "other"];
 
@@ -32,8 +34,9 @@ pub struct Metrics {
     since: Instant,
     /// A request that takes longer than this is logged, at most once per second.
     slow: Duration,
-    /// Describes the latest of those requests.
+    /// The log line for the latest slow request.
     slow_ones: watch::Sender<String>,
+    /// The counts of v2 key operations.
     operations: Arc<Operations>,
 }
 
@@ -41,6 +44,7 @@ impl Metrics {
     /// Creates the metrics, and starts observing the latencies of `disk`. Requests that take longer
     /// than `slow` are logged.
     pub fn new(disk: Option<&Disk>, slow: Duration) -> Self {
+        // Register the peer traffic counters, so that they are exported before their first use.
         LazyLock::force(&TRAFFIC);
         let (registry, sound) = (Registry::new(), "the names are sound, and none comes twice");
         let requests = HistogramVec::new(

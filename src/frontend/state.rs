@@ -1,4 +1,8 @@
 //! The node state available to the client and admin handlers.
+//!
+//! While a backup is being restored, the cluster rejects clients. The *restore mark* is a
+//! cluster-wide number that only rises, and says whether a restore is unfinished. The *feature
+//! level* enables newer features once all nodes support them, and `Upgrader` reads and raises it.
 
 use std::sync::Arc;
 
@@ -80,8 +84,8 @@ impl ClientState {
     /// The ID of a member that is added without one.
     ///
     /// etcd hashes the peer URLs and the time. Scripts rely only on an ID being long and unique to
-    /// its cluster, so a random one works too. The other servers take the lowest free ID, because
-    /// their operators type it into flags and files.
+    /// its cluster, so `gryadka-etcd` uses a random one. `gryadka` and `raftkvd` take the lowest
+    /// free ID, because their operators type it into flags and files.
     pub(crate) fn new_member_id(&self, is_used: impl Fn(ReplicaId) -> bool) -> ReplicaId {
         /// The lowest ID with 16 hexadecimal digits.
         const FIRST_LONG_ID: ReplicaId = 1 << 60;
@@ -99,8 +103,10 @@ impl ClientState {
         caller?.common_name().filter(|_| self.api().client_cert_auth)
     }
 
-    /// Whether this Raft member leaves a request to the others, which serve without it. One that is
-    /// only full still passes on the writes whose response does not need its own state.
+    /// Whether this Raft member should send a client to the other members, which have a quorum
+    /// without it. If the member's data directory is gone, that applies to every request. If it
+    /// only cannot store new entries, it can still forward writes, so that applies only if the
+    /// response needs the member's own state (`needs_state`).
     pub(crate) fn leaves_to_others(&self, needs_state: bool) -> bool {
         self.service.raft().is_some_and(|raft| match needs_state {
             true => raft.replica().is_left_behind(),
@@ -108,7 +114,7 @@ impl ClientState {
         })
     }
 
-    /// Rejects TTLs, explicit directories and watches until the upgrade is finished.
+    /// Fails unless the cluster's feature level allows TTLs, explicit directories and watches.
     pub(crate) async fn require_keyspace(&self) -> Result<(), ApiError> {
         if !self.service.has_keyspace() {
             // Boxed to keep the futures of ordinary requests small.
@@ -129,6 +135,7 @@ impl ClientState {
             // A proposer may learn of a restore from a single acceptor. Only a read that begins
             // afterwards shows that a quorum rejects earlier writes, so retry if the mark changed.
             let mark = self.service.restore_mark();
+            // This is a quorum read, whose result is not needed.
             self.upgrader().index().await?;
             if self.service.restore_mark() == mark {
                 return Ok(mark);
@@ -165,6 +172,7 @@ impl ClientState {
         if mark.admits(None) {
             return Ok(());
         }
+        // If a peer has an earlier cluster's data, say so instead of asking for a restore.
         let advice = self.service.context().survivor_advice.get();
         let advice = advice.filter(|_| mark == RestoreMark::AWAITED);
         Err(advice.map_or(mark.rejection(), String::as_str).into())

@@ -1,5 +1,8 @@
 //! The state of a client connection. Request handlers update it, and
 //! [`ChunkedReader`](super::chunked_reads::ChunkedReader) uses it to decide when to read from the socket.
+//!
+//! The connection's thread owns the `Activity`. Other threads see only its `IdleState`, through
+//! which they may evict (*dismiss*) an idle connection to make room for a new one.
 
 use std::cell::{Cell, LazyCell, RefCell};
 use std::pin::Pin;
@@ -38,6 +41,7 @@ pub struct Activity {
     pub(super) is_streaming: Cell<bool>,
     /// Whether the client has closed its side, as of the last attempt to read.
     pub(super) has_closed: Cell<bool>,
+    /// When the connection was accepted or last got a response. A request's age counts from then.
     pub(super) since: Cell<Since>,
     /// Whether the request could delete a key or shorten its TTL, once its handler knows.
     is_harmful: RefCell<Option<Harm>>,
@@ -101,7 +105,7 @@ impl Activity {
         activity
     }
 
-    /// The connection's ID. Its address would not do, because a later connection may reuse that.
+    /// The connection's random ID. Its address is not unique, as a later connection may reuse it.
     pub(super) fn id(&self) -> u64 {
         self.id.update(|id| if id == 0 { rand::random() } else { id });
         self.id.get()
@@ -137,6 +141,7 @@ impl Activity {
     }
 
     /// Whether the client has stopped waiting for a write that could delete a key or shorten a TTL.
+    /// A recent request does not count, because some tools close their side right after sending it.
     pub(crate) fn is_withdrawn(&self) -> bool {
         let is_harmful = || self.is_harmful.borrow().as_ref().is_some_and(|harm| **harm);
         self.has_closed.get() && self.since.get().is_old() && is_harmful()
@@ -193,7 +198,8 @@ impl Streaming {
         Streaming(activity)
     }
 
-    /// Gives the connection a new ID, so that nothing counts as having been sent on it.
+    /// Gives the connection a new ID. A v2 watch calls this if it may have discarded an event that
+    /// the protocol has recorded as sent to the old ID.
     pub(crate) fn renew_id(&self) {
         self.0.id.set(0);
     }

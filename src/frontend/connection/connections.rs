@@ -1,8 +1,12 @@
 //! Limits the number of connections on a listener.
 //!
-//! A connection that serves a watch moves to a separate pool, so that watchers cannot crowd out
-//! other clients. It stays there between watches, and moves back with its next ordinary request.
-//! Other connections may borrow the slots that watchers do not use.
+//! Each listener has a pool of ordinary (`served`) connections, with a limit called its *cap*. A
+//! connection that serves a watch moves to a separate pool, which all listeners share, so that
+//! watchers cannot crowd out other clients. It stays there between watches, and moves back with its
+//! next ordinary request. Other connections may borrow the slots that watchers do not use.
+//!
+//! A full pool may evict (*dismiss*) a connection to admit a new one. If it cannot, the new one
+//! gets no slot, and its requests are rejected.
 //!
 //! All threads share the pools. An ordinary request takes none of their locks.
 
@@ -38,6 +42,7 @@ thread_local! {
 #[derive(Clone)]
 pub struct Connections(Arc<Listed>);
 
+/// One listener's pools and limits.
 struct Listed {
     context: Arc<Context>,
     cap: usize,
@@ -103,6 +108,7 @@ impl Connection {
         match is_busy {
             _ if self.activity.is_dismissed() => {}
             true => self.activity.enter(Stage::Answering),
+            // `end(false)` keeps the connection open for another request.
             false => self.activity.end(false),
         }
     }
@@ -134,6 +140,8 @@ impl Connection {
     fn join_served(&self) {
         let Listed { context, served, cap, watching, watch_cap, may_borrow, borrowed, .. } =
             &*self.listed;
+        // `extra` is the number of watcher slots that other connections leave to this listener,
+        // limited by the number of connections that fit in the memory budget.
         let borrowable = (context.memory().total_bytes() / CONNECTION_BYTES) as usize;
         let others = watching.len().saturating_sub(self.is_watching().into());
         let taken = others + watching.lent.load(Relaxed);
@@ -250,6 +258,7 @@ impl Connections {
             // Another thread evicted this connection just before the request began.
             return Err(ApiError::TooManyConnections(connection.listed.cap));
         }
+        // A v2 watch is a GET with `wait=true`.
         let may_watch =
             || request.method() == Method::GET && request.query_string().contains("wait=");
         if connection.is_watching() && !may_watch() {

@@ -1,4 +1,9 @@
 //! A pool of connections that share a cap, and the policy for evicting one to admit another.
+//!
+//! The policy protects the other clients from a client that opens many connections. A connection's
+//! *traits* (`ConnectionAttributes`) are its address, client, key prefix and key. The *crowd*
+//! (`DominantGroup`) is the largest set of connections that share such traits. An idle connection's
+//! *rank* is its idle deadline, so the lowest rank has been idle the longest.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -53,7 +58,7 @@ struct Member {
 }
 
 impl Pool {
-    /// Adds the current client's connection and returns its number.
+    /// Adds the current client's connection and returns its number, or `None` if there is no room.
     pub fn join(&self, registry: &Registry, idleness: &Arc<IdleState>, cap: usize) -> Option<u64> {
         let session = clients::current_session();
         let newcomer = clients::current_traits();
@@ -91,10 +96,10 @@ impl Pool {
 }
 
 impl Members {
-    /// Evicts one connection. The [`DominantGroup`] is the largest set of connections with the same
-    /// address, client or keys. The idle connection that is most like the crowd goes first, longest
-    /// idle first. If none is idle, the crowd's newest connection is closed, but only if far fewer
-    /// connections resemble `newcomer`. Returns `None` if nothing may be evicted.
+    /// Evicts one connection. The idle connection that is most like the crowd goes first. Among
+    /// equals, inactive connections go first, and then the longest idle. If none is idle, the
+    /// crowd's newest connection is closed, but only if far fewer connections resemble `newcomer`.
+    /// Returns `None` if nothing may be evicted.
     fn make_room(&mut self, registry: &Registry, newcomer: ConnectionAttributes) -> Option<()> {
         let is_planned = self.plan.newcomer == newcomer && self.joined < self.plan.stale_at;
         if is_planned && self.evict_planned().is_some() {
@@ -110,7 +115,7 @@ impl Members {
         });
         let mut idle = BinaryHeap::from_iter(idle.map(Reverse));
         if let Some(&Reverse((first, ..))) = idle.peek() {
-            // So few changes hardly alter the crowd.
+            // Plan to evict about 1/64 of the pool at most, which hardly changes the crowd.
             let count = members.len().div_ceil(64);
             let next = std::iter::from_fn(|| idle.pop()).take(count).filter(|it| it.0.0 == first);
             let mut victims = Vec::from_iter(next.map(|Reverse((_, rank, number))| (rank, number)));
@@ -136,6 +141,8 @@ impl Members {
 }
 
 impl Member {
+    /// Whether the connection is new, or was reused recently. Its idle time follows from its
+    /// deadline, which is `INACTIVITY_TIMEOUT` after it became idle.
     fn is_active(&self, now: Instant) -> bool {
         match self.idleness.uses() {
             0 => !self.idleness.times_out_before(now + INACTIVITY_TIMEOUT - NEW_TIME),

@@ -14,6 +14,9 @@
 //!   the response. Then the connection closes.
 //! - A connection without a request in progress times out even if bytes keep arriving, such as
 //!   request headers that never end.
+//!
+//! The request handlers report their progress through the shared `Activity`, whose `Stage` decides
+//! what may be read. A `Turn` counts the bytes and lines of the current portion.
 
 use std::cell::Cell;
 use std::io;
@@ -63,7 +66,8 @@ pub(crate) fn reset_if_evicted(stream: &Stream) {
 /// A connection that yields its bytes in bounded portions.
 pub struct ChunkedReader {
     stream: Stream,
-    /// The certificates of the TLS connection from which a request was relayed.
+    /// For a request that is relayed from an HTTP/2 connection to the HTTP/1 server, the
+    /// certificates that the original TLS connection presented.
     relayed: Option<Vec<CertificateDer<'static>>>,
     activity: Rc<Activity>,
     timer: Pin<Box<Sleep>>,
@@ -258,6 +262,7 @@ impl AsyncRead for ChunkedReader {
         match this.may_read(cx) {
             Some(true) => {}
             Some(false) => return Poll::Pending,
+            // An empty read means the end of the input.
             None => return Poll::Ready(Ok(())),
         }
         let start = buf.filled().len();
@@ -295,6 +300,7 @@ impl AsyncWrite for ChunkedReader {
     ) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
         let Poll::Ready(written) = Pin::new(&mut this.stream).poll_write(cx, bytes) else {
+            // `nodelay` fails on a Unix socket, which needs a timer of its own.
             if !std::mem::replace(&mut this.is_blocked, true) && this.tcp().nodelay().is_err() {
                 this.stalled = Some(Box::pin(sleep(SEND_TIMEOUT)));
             }
