@@ -1,5 +1,9 @@
-//! `Call`, the context of a handler: the node, the caller and the caller's permissions. These come
-//! either from gryadka's users file, which may restrict a user to one directory, or from etcd Auth.
+//! `Call`, the context of a v3 method's handler: the node, the caller and the caller's permissions.
+//!
+//! The permissions come either from gryadka's users file or from etcd's Auth service. The users
+//! file may restrict a user to one *directory*: a key and all keys below it. The `authorize` and
+//! `require` methods check only the users file, and pass if there is none. The `V3` handle, which
+//! runs the requests, enforces etcd's Auth.
 
 use std::cell::{Ref, RefCell};
 use std::collections::BTreeSet;
@@ -157,6 +161,7 @@ impl Call {
     async fn first_foreign_lease(&self, directory: String, ids: &[i64]) -> Result<Option<usize>> {
         let (replica, ids) = (self.v3().replica().clone(), ids.to_vec());
         offload(self.context(), move || {
+            // `seen` skips repeated IDs, and 0, which means no lease.
             let (reader, mut seen) =
                 (replica.state().try_v3().map_err(v3_error)?, BTreeSet::from([0]));
             let is_own =

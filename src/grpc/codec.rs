@@ -32,6 +32,8 @@ pub enum Format {
     JsonLines,
 }
 
+/// A message that a handler returns. Most are prost messages. Others, such as watch events, have
+/// their own implementation, so that bytes that are already encoded need no copy.
 pub trait Response: Send + 'static {
     fn protobuf_len(&self) -> usize;
     fn write_protobuf(&self, output: &mut Output);
@@ -167,6 +169,7 @@ impl Output {
         self.tail.reserve(PREFIX_BYTES + copied);
         match format {
             Format::Protobuf => {
+                // The flag 0 means that the message is not compressed.
                 self.tail.push(0);
                 self.tail.extend((length as u32).to_be_bytes());
                 message.write_protobuf(self);

@@ -73,6 +73,7 @@ impl Endpoint {
         let metrics = MethodMetrics::new(&method, &node.state);
         let anonymous =
             Rc::new(node.raft.v3.acting_for(Login::new(method.requirement, None, None)));
+        // Operators may use the Maintenance service before the member has caught up.
         let awaits_joining =
             Cell::new(node.state.api().awaits_joining && !method.path.contains(".Maintenance/"));
         let is_audited = methods::always_changes(&method);
@@ -140,8 +141,8 @@ impl Endpoint {
             error = &mut interrupt => return Err(error),
             responses = (self.method.handler)(call.clone(), requests) => responses?,
         };
-        // Fail if a restore began meanwhile. The outcome is unknown, as even a method with read
-        // access, such as `Txn`, may have written.
+        // Fail if a restore began meanwhile. `false` (not a read) reports the outcome as unknown,
+        // as even a method with read access, such as `Txn`, may have written.
         if let Access::Keys(_) = self.method.access
             && let Err(rejection) = call.state().check_no_restore_began(false)
             && !self.watches_emptied_store()
@@ -183,12 +184,15 @@ impl Endpoint {
         if self.awaits_joining.get() && matches!(format, Format::Protobuf) {
             Box::pin(self.require_joined()).await?;
         }
+        // A member that cannot store new entries may send clients to the others. `needs_state` says
+        // that the response depends on the entries that this member has applied.
         let needs_state =
             awaits_events(&self.method) || self.method.path.ends_with("/Authenticate");
         if (needs_state || matches!(self.method.access, Access::Keys(_)))
             && self.node.state.leaves_to_others(needs_state)
         {
             if format != Format::Protobuf {
+                // Most of etcd's HTTP clients try another member only if the connection closes.
                 clients::hang_up().await;
             }
             return Err(service::try_another_member());

@@ -1,4 +1,8 @@
 //! etcd's JSON gateway: `POST /v3/kv/range` and the like, over HTTP/1.
+//!
+//! Start at `respond`. It reads the whole body, and passes it to the same `Endpoint` that serves
+//! the method over gRPC. A *turn* (`Grant`) is a permit from the limit on concurrent gateway calls,
+//! and a `Reservation` is memory from the node's budget for messages.
 
 use std::convert::Infallible;
 use std::rc::Rc;
@@ -37,8 +41,8 @@ use super::transport::slow_readers;
 use crate::frontend::connection::activity::{UNBUFFERED, withdraw_if_abandoned};
 use crate::frontend::{ApiError, Connections, body, cross_site};
 
-/// Returns the path after `/v3/` for a gateway request. Only a POST is one: with any other HTTP
-/// method, such a path names a key of the raw API.
+/// Returns the path after `/v3/` for a gateway request, which must be a POST. With any other HTTP
+/// method, such a path names a key of the raw API, in which the path is the key.
 pub fn path(head: &RequestHead) -> Option<&str> {
     let path = (head.method == Method::POST).then(|| head.uri.path())?;
     ["/v3/", "/v3beta/", "/v3alpha/"].iter().find_map(|prefix| path.strip_prefix(prefix))
@@ -113,6 +117,7 @@ async fn call(
     }
     let mut streaming = None;
     if endpoint.method.shape != Shape::Unary {
+        // A long call moves its connection to the watchers' pool, and suspends its idle timeout.
         streaming = Connections::begin_watch(request.request()).map_err(api_error)?;
         // Yield, so that the connection's task can start listening for a disconnect.
         tokio::task::yield_now().await;

@@ -1,5 +1,8 @@
 //! Maps v3 credentials to a user of the users file, and checks v3 ranges against that user's
 //! `keys`, the one directory to which the user may be restricted.
+//!
+//! The users file can be reloaded while a call runs. So each call has a `Grant`, which a stream
+//! checks again before each response.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -112,6 +115,7 @@ pub fn is_within(directory: &str, key: &[u8], range_end: &[u8]) -> bool {
     let Some(below) = relative.strip_prefix(directory.as_bytes()) else { return false };
     let root = &key[..key.len() - below.len()];
     let highest_end: &[u8] = match below.first() {
+        // The range starts at the directory's own key, so it may hold only that key.
         None => b"\0",
         // `0` follows `/` in ASCII, so it ends the range of all keys below the directory.
         Some(b'/') => b"0",

@@ -1,8 +1,8 @@
 //! Ends long calls (streams, and waits for a lock or an election) when the node stops, turns
 //! clients away, loses its leader, falls behind, or no longer accepts their user.
 //!
-//! One task on the consensus loop checks these conditions on behalf of the calls of all threads, so
-//! an idle stream has no timer.
+//! One task on the consensus loop (the event loop that runs Raft) checks these conditions on behalf
+//! of the calls of all threads, so an idle stream has no timer.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -35,11 +35,14 @@ const BEHIND: &str = "this member has fallen behind the cluster; use another one
 
 #[derive(Default, PartialEq)]
 struct Conditions {
+    /// Whether the member has heard no leader for longer than the grace period.
     is_leaderless: bool,
+    /// Whether the member fails to apply committed entries, or its leader confirms no progress.
     is_behind: bool,
-    /// Whether it takes no entries while the others serve.
+    /// Whether the member cannot store new entries, while the others have a quorum without it.
     is_left_behind: bool,
-    /// Whether the member turns clients away, as if it were stopping.
+    /// Whether the member rejects all clients as if it were stopping, because its data directory is
+    /// gone and the others have a quorum without it.
     is_away: bool,
     /// Whether etcd's Auth service is enabled, and its revision. A change makes calls check logins.
     auth: (bool, u64),
@@ -98,7 +101,8 @@ impl Interrupts {
     }
 
     /// Delays a new watch until there is a leader, or until open watches would end for lack of one.
-    /// A stopping leader hands over just when its clients reopen their watches on other members.
+    /// A leader that stops hands over its leadership just when its clients reopen their watches on
+    /// other members.
     pub async fn outlast_election(&self, method: &Method, hears_leader: impl Fn() -> bool) {
         let may_wait = || self.0.borrow().as_ref().is_some_and(|it| !it.is_leaderless);
         let mut pause = FIRST_PAUSE;
@@ -117,6 +121,7 @@ impl Interrupts {
         requires_leader: bool,
     ) -> Result<LocalBoxFuture<'static, Error>, Error> {
         let (awaits_events, node) = (awaits_events(method), call.context().clone());
+        // Streams such as lease renewals have their own limit, so they work when memory is full.
         let limit = if awaits_events { &node.waiters } else { &node.streams };
         let (mut conditions, mut grant) = (self.0.subscribe(), limit.nothing());
         if !grant.claim(&node.clients, "streams") {

@@ -1,4 +1,8 @@
 //! `Method`, one entry of the table of v3 methods: its paths, who may call it, and its handler.
+//!
+//! `unary`, `server_stream` and `duplex` wrap a typed handler into such an entry. A node has users
+//! either from gryadka's users file or from etcd's Auth service. `Access` is the rule for the
+//! first, and `Requirement` for the second.
 
 use std::time::Duration;
 
@@ -23,7 +27,8 @@ pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 pub enum Access {
     Anyone,
     AnyUser,
-    /// Users with this role, once the cluster serves v3 keys. The handler checks which keys.
+    /// Users with this role, if the cluster's feature level allows v3 keys and no restore blocks
+    /// clients. The handler checks which keys.
     Keys(Role),
     /// Users with the admin role, or with root under etcd's Auth service.
     Operator,
@@ -39,6 +44,7 @@ impl Access {
     }
 }
 
+/// Which sides of a call are streams.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Shape {
     Unary,

@@ -1,4 +1,9 @@
 //! Every v3 method: its gRPC path, its gateway paths, who may call it, and its handler.
+//!
+//! The gateway serves the same methods as JSON, below `/v3/`. `Keys(role)` is the least role that a
+//! caller needs, and the handler then checks each key. So `Txn` needs only `Read` here, and its
+//! handler checks its writes. `Operator` means an administrator. `requiring` overrides the rule
+//! under etcd's Auth service, and `waiting` marks a unary call that may block indefinitely.
 
 use std::sync::Arc;
 
@@ -27,6 +32,7 @@ pub fn all() -> Vec<Method> {
             Keys(Write), kv::delete_range_reserved),
         unary("/etcdserverpb.KV/Compact", &["kv/compaction"], Keys(Write), kv::compact),
 
+        // These methods are gryadka's additions to etcd's API.
         unary(etcd_proto::times::PATH, &[], Keys(Read), kv::times),
         unary(etcd_proto::usage::PATH, &[], Keys(Read), kv::usage),
         unary(etcd_proto::share::PATH, &[], Keys(Read), kv::share),
@@ -121,7 +127,7 @@ pub fn always_changes(method: &Method) -> bool {
         && !UNAUDITED.iter().any(|name| method.path.ends_with(name))
 }
 
-/// The budget for the unread requests of a call to this gRPC path.
+/// The memory budget for the unread requests of a call to this gRPC path.
 pub fn backlog_budget<'a>(memory: &'a Memory, path: &str) -> &'a Arc<Budget> {
     match path {
         "/etcdserverpb.Lease/LeaseKeepAlive" => &memory.renewals,

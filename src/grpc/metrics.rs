@@ -1,4 +1,7 @@
 //! Counts calls under etcd's metric names, and adds unary calls to the node's latency histogram.
+//!
+//! Each thread's `Endpoint` for a method has a `MethodMetrics`, and begins a `Measurement` for each
+//! call. Its end also completes the request's per-client accounting and audit log entry.
 
 use std::cell::OnceCell;
 use std::rc::Rc;
@@ -219,7 +222,8 @@ impl Drop for Measurement {
     }
 }
 
-/// Maps an error to the `outcome` label that the metrics of the HTTP APIs also use.
+/// Maps an error to the `outcome` label that the metrics of the HTTP APIs also use. `unknown` means
+/// that the request may have taken effect.
 fn outcome(error: &Error) -> &'static str {
     match (error, error.code()) {
         (Error::Timeout | Error::Stopped | Error::DeadlineExceeded, _) => "unknown",

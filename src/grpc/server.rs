@@ -1,6 +1,9 @@
-//! Sets up the v3 API. A node has one `Api`, which gives each thread a `Server`. That has an
-//! `Endpoint` for each method, and the limits that the transports (gRPC and the JSON gateway)
+//! Sets up etcd's v3 API. A node has one `Api`, which gives each thread a `Server`. A `Server` has
+//! an `Endpoint` for each method, and the limits that the transports (gRPC and the JSON gateway)
 //! apply.
+//!
+//! `Interrupts` ends long calls, such as watches, when the member cannot serve them. A member
+//! *turns clients away* if its data directory is gone and the others can serve without it.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -31,7 +34,7 @@ pub struct Api {
 }
 
 impl Api {
-    /// Starts the API. Must be called on the consensus loop.
+    /// Starts the API. Must be called on the consensus loop, the event loop that runs the protocol.
     pub fn start(state: ClientState) -> Api {
         let stopping = CancellationToken::new();
         let start = |v3| Interrupts::start(v3, state.service.quorum.clone(), stopping.clone());

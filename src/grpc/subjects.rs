@@ -1,4 +1,7 @@
 //! Extracts the keys or other target of each v3 request, for client accounting and the audit log.
+//!
+//! `note` runs before the handler of each call that has a single request. `note_key` records the
+//! key for per-client statistics, and `update_audit` fills in the request's audit log entry.
 
 use std::any::Any;
 
@@ -56,6 +59,7 @@ pub fn note(call: &Call, request: &dyn Any) {
         });
     } else if let Some(target) = target(request) {
         update_audit(|entry| match user_of(request) {
+            // Log the name only if the request succeeds, which proves that it is a user's name.
             Some(name) if !is_user(call, name) => {
                 entry.set_target(UNKNOWN_USER.into());
                 entry.target_if_done = Some(target);
@@ -79,6 +83,7 @@ fn user_of(request: &dyn Any) -> Option<&String> {
         .or(request.downcast_ref().map(|it: &pb::AuthUserRevokeRoleRequest| &it.name))
 }
 
+/// The key that a lock or an election creates for the holder of this lease.
 fn contender(name: &[u8], lease: i64) -> Vec<u8> {
     [name, format!("/{lease:x}").as_bytes()].concat()
 }
@@ -167,6 +172,7 @@ fn target(request: &dyn Any) -> Option<String> {
         MemberUpdateRequest { id, peer_ur_ls: urls } => format!("member {id:x} at {}", urls.join(",")),
         MemberPromoteRequest { id } => format!("member {id:x}"),
         MoveLeaderRequest { target_id } => format!("member {target_id:x}"),
+        // Action 0 only lists the alarms.
         AlarmRequest { action, member_id, .. } if *action != 0 => format!("member {member_id:x}"),
     }
     None

@@ -1,4 +1,7 @@
-//! The Auth service. On a node with a users file, it offers only login.
+//! etcd's Auth service, which manages the users and roles in the replicated state. A node may
+//! instead have its users in gryadka's *users file*, and then offers only login and status.
+//!
+//! The table in `methods.rs` says who may call each handler, which is checked before it runs.
 
 use std::sync::Arc;
 
@@ -192,12 +195,15 @@ async fn hash(call: &Call, password: String, hashed: &str) -> Result<Bytes> {
     call.v3().password_hash(password, hashed).await
 }
 
+/// Reads the users and roles linearizably.
 async fn current(call: &Call) -> Result<Arc<Auth>> {
     require_no_users_file(call)?;
     call.v3().catch_up().await?;
     Ok(call.v3().auth())
 }
 
+/// Commits a change through Raft. It fails during a restore, or while the cluster's feature level,
+/// which rises only once all members are upgraded, is too low for users.
 async fn change(call: &Call, change: AuthChange) -> Result<Option<ResponseHeader>> {
     require_no_users_file(call)?;
     call.state().upgrader().require(AUTH_LEVEL).await.map_err(api_error)?;

@@ -164,11 +164,13 @@ async fn conclude(
     }
 }
 
+/// Returns the current members, if they pass `check`.
 async fn checked(call: &Call, check: impl Fn(&Members) -> Result<()>) -> Result<Arc<Members>> {
     let members = current(call).await?;
     check(&members).map(|()| members)
 }
 
+/// Reads the members linearizably. `known` returns this member's copy, which may be stale.
 async fn current(call: &Call) -> Result<Arc<Members>> {
     call.v3().catch_up().await?;
     Ok(known(call))

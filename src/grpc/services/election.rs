@@ -1,4 +1,8 @@
 //! The Election service. As in etcd, errors have the code `Unknown`, and their texts are etcd's.
+//!
+//! An election is a lock whose holder publishes a value. Each candidate puts the key `NAME/LEASE`,
+//! and the oldest key leads. `queue::first` is the range request for that key, and
+//! `queue::if_created_at` guards a write against the key having been deleted meanwhile.
 
 use bytes::Bytes;
 use etcd_proto::event::EventType;

@@ -1,5 +1,9 @@
 //! The KV service, which checks permissions and passes each request on. The `_reserved` handlers
 //! return their response together with the memory that was reserved for it.
+//!
+//! `authorize` checks the permissions from gryadka's users file. `call.v3()` runs the request, and
+//! enforces the permissions of etcd's Auth service. `times`, `share` and `usage` are gryadka's
+//! additions to the API.
 
 use client::v3::prefix_range;
 use config::Role::{Read, Write};
@@ -47,6 +51,8 @@ pub async fn delete_range_reserved(
 
 pub async fn txn_reserved(call: Call, request: TxnRequest) -> Result<WithMemory<TxnResponse>> {
     call.authorize_txn(&request).await?;
+    // If the audit entry lists the writes that the transaction may make, keep the request, to
+    // replace them with its actual effects.
     let mut audited = None;
     amend_audit(|entry| audited = entry.has_plan().then(|| request.clone()));
     let response = call.v3().txn_reserved(request).await?;
@@ -58,6 +64,7 @@ pub async fn txn_reserved(call: Call, request: TxnRequest) -> Result<WithMemory<
 
 /// Discards old revisions. That affects all keys, so it needs write access to all of them.
 pub async fn compact(call: Call, request: CompactionRequest) -> Result<CompactionResponse> {
+    // In etcd's API, this range means all keys.
     call.authorize(Write, b"\0", b"\0")?;
     call.v3().compact(request).await
 }
@@ -93,7 +100,8 @@ pub async fn usage(call: Call, UsageRequest { prefix }: UsageRequest) -> Result<
     let v3 = call.v3().clone();
     v3.catch_up().await?;
     let usage = call.raft().scan(move |state| {
-        // A finer answer would let a caller spell out the names of v2 keys that it may not read.
+        // Report v2 keys only for the prefix's top directory. With more detail, a caller could
+        // discover the names of v2 keys that it may not read.
         let name = String::from_utf8_lossy(prefix.strip_prefix(b"/").unwrap_or(&prefix));
         let name = name.find('/').map_or("", |slash| &name[..=slash]);
         let (reader, has_v2_keys) = (state.try_v3()?, Some(state.has_nodes(name)?));

@@ -1,4 +1,8 @@
-//! The Lease service.
+//! etcd's Lease service. The handlers check permissions, and `call.v3()` runs the requests.
+//!
+//! A caller may need permission for the keys that are attached to a lease. The `authorize` methods
+//! check gryadka's users file, and `Rights` are the permissions under etcd's Auth service.
+//! `note_leases` records each client's leases and their TTLs, for the per-client statistics.
 
 use bytes::Bytes;
 use config::Role;
@@ -96,6 +100,7 @@ pub async fn time_to_live(
     keys.iter().try_for_each(|key| call.authorize(Role::Read, key, &[]))?;
     let (ttl, granted_ttl) = match lease {
         Some(lease) => (call.v3().leases().timers.remaining(&lease).as_secs() as i64, lease.ttl),
+        // As in etcd, a TTL of -1 means that the lease does not exist.
         None => (-1, 0),
     };
     let value = LeaseTimeToLiveResponse { header: Some(call.header()), id, ttl, granted_ttl, keys };

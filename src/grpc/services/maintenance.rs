@@ -1,4 +1,7 @@
-//! The Maintenance service, except for snapshots.
+//! etcd's Maintenance service, except for snapshots.
+//!
+//! `AUTH_LEVEL` is the *feature level* that adds replicated alarms. A cluster enables a level only
+//! once all its members support it.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -124,6 +127,7 @@ async fn active_alarms(call: &Call) -> Vec<AlarmMember> {
 }
 
 pub async fn hash(call: Call, _: HashRequest) -> Result<HashResponse> {
+    // Revision 0 means the current one.
     let HashKvResponse { header, hash, .. } = call.v3().hash_kv(0).await?;
     Ok(HashResponse { header, hash })
 }
@@ -140,6 +144,7 @@ pub async fn defragment(call: Call, _: DefragmentRequest) -> Result<DefragmentRe
     if v3.quota_bytes().is_some() {
         v3.try_catch_up().await?;
     }
+    // Any stage above `Ample` means that the member is short of memory.
     if call.context().accountant.account().stage > health::capacity::Stage::Ample {
         free_deleted_names(v3).await?;
     }
@@ -158,7 +163,8 @@ async fn free_deleted_names(v3: &V3) -> Result<()> {
     if status.compacted < status.revision || status.versions <= status.keys + 2 {
         return Ok(());
     }
-    // Skip the write if it would raise NOSPACE. The compaction mode `fit` has no such alarm.
+    // The write puts a random key and deletes it. Skip it if it would raise NOSPACE. The compaction
+    // mode `fit`, which discards old history when room is short, has no such alarm.
     let write = mvcc::passing_write(rand::random());
     let write_bytes = 2 * prost::Message::encoded_len(&write) as u64;
     let quota_bytes = v3.quota_bytes().filter(|_| !v3.fits_history());
@@ -191,6 +197,7 @@ pub async fn move_leader(
         return Err(Error::NotLeader);
     }
     // Reject a target that has stopped responding, because the transfer could only time out.
+    // `unexplained` ignores a silence that the network's round-trip time can account for.
     let silence = replica
         .contacts()
         .get(&target_id)

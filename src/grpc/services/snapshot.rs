@@ -26,6 +26,7 @@ const FRAME_HEADER_BYTES: usize = 8;
 const COMPRESSION: i32 = 1;
 
 pub async fn snapshot(call: Call, _: SnapshotRequest) -> Result<Messages<Part>> {
+    // `true` accepts stale data if the member cannot catch up with a leader.
     let local = Local::of(call.state(), true).await.map_err(unavailable)?;
     if call.state().api().etcd_snapshots {
         of_etcd(call, local).await
@@ -80,6 +81,7 @@ impl Response for Part {
         let blob = &self.0.blob;
         SnapshotResponse { blob: Bytes::new(), ..self.0 }.write_protobuf(output);
         if !blob.is_empty() {
+            // `blob` is field 3 of the message.
             encode_key(3, WireType::LengthDelimited, output.buffer());
             encode_varint(blob.len() as u64, output.buffer());
             output.share(blob);
@@ -99,6 +101,7 @@ fn unavailable(why: impl ToString) -> Error {
     Error::new(Code::Unavailable, why.to_string())
 }
 
+/// Compresses a backup's lines, and ends the file with the padding and the hash.
 struct Packer {
     encoder: zstd::Encoder<'static, Vec<u8>>,
     hash: Sha256,

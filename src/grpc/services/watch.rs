@@ -1,4 +1,8 @@
-//! The Watch service.
+//! etcd's Watch service. A `Session` connects one client stream to a `WatchStream`, which runs that
+//! client's watchers and produces their responses.
+//!
+//! The session adds the permission checks. It authorizes each new watcher, and `Watchers` tracks
+//! their ranges, so that a watcher is canceled when it loses its permission.
 
 use std::task::Poll;
 
@@ -57,6 +61,7 @@ impl Session {
                 biased;
                 response = self.stream.next() => Some(response?),
                 Ok(()) = self.auth_changes.changed() => None,
+                // Take no request while the client waits for the next fragment of a response.
                 Some(request) = self.requests.next(), if !self.watchers.is_split() => {
                     self.submit_ready(request).await?;
                     continue;
@@ -81,15 +86,16 @@ impl Session {
         }
     }
 
-    /// Passes a request to the hub, together with those that have arrived after it. Their responses
-    /// then share a write to the socket.
+    /// Passes a request to the `WatchStream`, together with the requests that have arrived after
+    /// it. Their responses then share a write to the socket.
     async fn submit_ready(&mut self, first: Result<WatchRequest>) -> Result<()> {
         let (mut batch, mut bytes, mut next) = (Vec::new(), 0, Some(first));
         while let Some(request) = next.take() {
             let request = request?;
             bytes += size_of::<WatchRequest>() + request.encoded_len();
             batch.push(self.check(request).await?);
-            // A rejection may have waited for the leader, so the stream's events go before another.
+            // End the batch at a rejection. It may have waited for the leader, so pending events
+            // are sent before another request can cause such a wait.
             if bytes < SMALL_BYTES
                 && batch.last().is_some_and(Result::is_ok)
                 && let Poll::Ready(ready) = futures::poll!(self.requests.next())

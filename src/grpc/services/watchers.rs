@@ -1,4 +1,8 @@
 //! Tracks the ranges of a stream's watchers, to cancel any watcher whose permission is revoked.
+//!
+//! The Watch service calls `request` for each create request. Before it sends a response, it calls
+//! `check` and `admit`, and cancels the watchers from `take_revoked`. `Auth` is a snapshot of
+//! etcd's users and roles, and the `Principal` is the stream's user.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -18,6 +22,7 @@ const TOO_MANY: &str = "too many watchers on this member; cancel some or use ano
 #[derive(Default)]
 pub struct Watchers {
     /// The range of each create request that has no response yet; `None` if it was rejected.
+    /// Responses come in the order of the requests.
     requested: VecDeque<Option<KeyRange>>,
     /// Each watcher's range by watch ID; `None` once its permission is revoked.
     active: BTreeMap<i64, Option<KeyRange>>,
@@ -77,6 +82,7 @@ impl Watchers {
         Ok(())
     }
 
+    /// Releases the part of the watcher limit that this stream does not use.
     fn release(&mut self) {
         let count = self.active.len() + self.requested.len();
         self.grant.iter_mut().for_each(|grant| grant.shrink_to(count));

@@ -1,5 +1,8 @@
 //! Serves gRPC on one HTTP/2 connection: accepts its streams, runs each call as a task, and closes
 //! the connection with GOAWAY. Start reading at `serve`.
+//!
+//! `Connection` is the connection's slot under the listener's connection limit. The listener may
+//! evict (*dismiss*) an idle connection to make room for a new one.
 
 use std::cell::Cell;
 use std::future::poll_fn;
@@ -159,17 +162,21 @@ async fn accept_calls(
     .await
 }
 
+/// The state that all calls on one connection share.
 struct Client {
     server: Rc<Server>,
     connection: Connection,
     certificate: Option<Caller>,
+    /// Serves requests that are not gRPC. Without it, they get an error.
     others: Option<FallbackHandler>,
     identities: IdentityCache,
     unsent: SlowReaderTracker,
+    /// Limits the calls that run at a time. The rest wait for their turn.
     turns: CallLimits,
     calls: Cell<u32>,
 }
 
+/// The method that a call's headers name, and the options that they set.
 struct Route {
     endpoint: Rc<Endpoint>,
     credentials: Option<HeaderValue>,
@@ -203,6 +210,7 @@ impl Client {
             Some(b"gzip") => true,
             Some(_) => return Err(Error::new(Code::Unimplemented, "grpc-encoding must be gzip")),
         };
+        // A connection with a long call counts against the separate limit on watching connections.
         if endpoint.method.shape != Shape::Unary {
             self.connection.join_watchers().map_err(api_error)?;
         }

@@ -1,4 +1,8 @@
 //! Sends the result of a gRPC call on its HTTP/2 stream.
+//!
+//! A large message comes with a memory reservation, and is sent in chunks by an `Outgoing`, which
+//! may move it to disk (*spool* it) if the client reads slowly. `unsent` detects a client that has
+//! stopped reading. In h2's calls, the boolean argument says whether the frame ends the stream.
 
 use std::future::poll_fn;
 use std::sync::Arc;

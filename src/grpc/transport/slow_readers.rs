@@ -1,4 +1,8 @@
 //! Reserves memory for large responses, and detects clients that have stopped reading them.
+//!
+//! A response holds its memory until the client has read it. So each HTTP/2 connection calls
+//! `check_stalled` periodically, and closes if its waiting responses make no progress between two
+//! checks.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -70,6 +74,7 @@ fn tracker(is_waiting: Arc<AtomicBool>) -> impl Fn(Bytes) -> Bytes {
     move |bytes| Bytes::from_owner(Chunk { bytes, is_waiting: is_waiting.clone() })
 }
 
+/// Bytes that report progress when they are dropped, which h2 does once it has written them.
 struct Chunk {
     bytes: Bytes,
     is_waiting: Arc<AtomicBool>,

@@ -35,7 +35,9 @@ pub struct Socket(Rc<RefCell<State>>);
 struct State {
     stream: Stream,
     output: Output,
+    /// Overwrites invalid `:authority` headers in the input, which h2 would reject.
     frames: Frames,
+    /// The bytes read in the current turn.
     read_bytes: usize,
     read_at: Instant,
 }

@@ -1,4 +1,8 @@
 //! Reads one page of a key range's changes, newest first. With `count_only`, it only counts them.
+//!
+//! The dashboard uses this to browse the v3 history. The request reuses etcd's `RangeRequest`:
+//! `min_mod_revision` and `max_mod_revision` bound the revisions, and `limit` is the number of keys
+//! to list for each revision.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use etcd_proto::{Code, Error, KeyValue, RangeRequest};
@@ -9,8 +13,11 @@ use serde::{Deserialize, Serialize};
 use super::intervals::{Clock, oldest_change};
 use crate::grpc::codec::quoted;
 
+/// The most keys that are listed for one revision.
 const MAX_LISTED_KEYS: i64 = 1000;
+/// A page ends after the revision that brings its listed keys to this number.
 const PAGE_KEYS: usize = 50;
+/// Listed values are truncated to this length.
 const PREVIEW_BYTES: usize = 256;
 const MAX_COUNTED_REVISIONS: usize = 16_000;
 
@@ -100,6 +107,7 @@ impl ChangesRequest {
 
 pub fn read(reader: &Reader, request: &ChangesRequest) -> Result<ChangesResponse, Error> {
     let (range, oldest, newest) = (&request.range, oldest_change(reader), reader.revision());
+    // A revision counts as at least one key, so with no listed keys, `page_keys` limits revisions.
     let (listed_keys, page_keys) = match range.count_only {
         true => (0, MAX_COUNTED_REVISIONS),
         false => (range.limit.clamp(0, MAX_LISTED_KEYS) as usize, PAGE_KEYS),

@@ -46,6 +46,7 @@ pub fn oldest_change(reader: &Reader) -> i64 {
 /// so that a later call repeats most of the intervals.
 pub fn divide(reader: &Reader, request: IntervalsRequest) -> IntervalsResponse {
     let mut clock = Clock::new(reader);
+    // Find the oldest revision that has a time.
     let mut revision = clock.first_since(i64::MIN, oldest_change(reader));
     let Some((first_ms, last_ms)) = clock.time_ms(revision).zip(clock.time_ms(reader.revision()))
     else {
@@ -55,6 +56,8 @@ pub fn divide(reader: &Reader, request: IntervalsRequest) -> IntervalsResponse {
         0 => (last_ms - first_ms) / 1000,
         seconds => seconds.into(),
     };
+    // `least` is the shortest step in seconds that covers the span. One interval is spare, because
+    // the bounds are aligned to the step.
     let least = seconds / (INTERVALS - 1) + 1;
     let step = STEP_SECONDS.into_iter().find(|step| *step >= least);
     let step_ms = 1000 * step.unwrap_or((least / DAY_SECONDS + 1) * DAY_SECONDS);
@@ -70,6 +73,7 @@ pub fn divide(reader: &Reader, request: IntervalsRequest) -> IntervalsResponse {
 /// Looks up when revisions were written. It caches the last page of stored times that it read.
 pub struct Clock<'a> {
     reader: &'a Reader,
+    /// Each mark has the time of its revision, and of all later revisions up to the next mark.
     marks: Vec<TimeMark>,
 }
 

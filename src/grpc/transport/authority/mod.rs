@@ -213,6 +213,8 @@ impl Part {
 
     /// Parses the first byte of a field (RFC 7541 §6), whose low bits hold an index or a size.
     fn begin_field(byte: u8) -> Part {
+        // In order: an indexed field, a literal that enters the table, a table size update, and a
+        // literal that does not enter the table.
         let (mask, has_value) = match byte {
             0x80.. => (0x7f, false),
             0x40.. => (0x3f, true),
