@@ -3,6 +3,9 @@
 //! A user is identified by a token or by a certificate with the user's name. The token is sent as
 //! `Authorization: Bearer TOKEN`, or as the password of `Basic` authentication (RFC 7617), which
 //! etcd's v2 clients and browsers use. [`routes`](super::routes) lists the role each route needs.
+//!
+//! The users file may also restrict a user to one directory, which is its `keys` field. A `Caller`
+//! is a client that has presented a trusted certificate.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -60,6 +63,7 @@ impl Access {
             let why = format!("{} {path} needs the role {needed:?}", request.method());
             return Err(ApiError::Forbidden(why.to_lowercase()));
         }
+        // This route reports what the dashboard's user may read, so restricted users may call it.
         if needed == Role::Read && route.is_some_and(|route| route.path == viewer::PATH) {
             let (routes, own) = (self.routes, user.clone());
             let may_get: MayGet =

@@ -1,4 +1,5 @@
-//! The admin listener's routes for inspecting, rescanning and wiping acceptors.
+//! The admin listener's routes for inspecting, rescanning and wiping CASPaxos acceptors.
+//! `gryadkactl acceptors` uses them. A *rescan* re-replicates every key during a membership change.
 
 use actix_web::http::StatusCode;
 use actix_web::{HttpResponse, web};
@@ -38,6 +39,11 @@ pub async fn all(state: State) -> ApiResult {
     Ok(HttpResponse::Ok().json(shown.collect::<Vec<_>>()))
 }
 
+/// Formats an acceptor's status, or null if it has not responded. `ours` is this cluster's ID.
+///
+/// The *epoch* (configuration number) and *age* (garbage collection number) are the lowest that the
+/// acceptor serves. Acceptors record each other's store *generations* to detect a stale copy of a
+/// store, and a *confirmed* store is known not to be one.
 fn describe(status: Option<AcceptorStatus>, ours: Option<ClusterId>) -> Value {
     match status {
         None => Value::Null,
@@ -49,6 +55,7 @@ fn describe(status: Option<AcceptorStatus>, ours: Option<ClusterId>) -> Value {
             "isConfirmed": status.is_confirmed,
             "generation": status.claim.claim.generation.count,
             "knownGenerations": status.known.iter()
+                // Names that begin with `#` carry other status information, and are not acceptors.
                 .filter(|(id, _)| !id.0.starts_with('#'))
                 .map(|(id, known)| (id.to_string(), json!(known.generation.count)))
                 .collect::<serde_json::Map<_, _>>(),

@@ -1,5 +1,8 @@
 //! The admin listener's fault injection routes: real or simulated crashes, and the *connection
 //! matrix*, which gives the loss probability and the delay of messages between each pair of nodes.
+//!
+//! `/chaos`, `/chaos/kill` and `/chaos/revive` act on this node alone. The dashboard calls
+//! `/chaos/cluster`, for which this node calls those routes on the cluster's nodes.
 
 use actix_web::http::header::AUTHORIZATION;
 use actix_web::{HttpRequest, HttpResponse, web};
@@ -171,11 +174,13 @@ pub async fn order(request: HttpRequest, payload: web::Payload, state: State) ->
     let control = control(&request, &state)?;
     let done = match parse(&body::read(state.context(), payload, MAX_KILL_BYTES).await?)? {
         Order::Edit { from, to, drop, delay } => {
+            // The last argument is `is_delay`.
             control.edit(&from, &to, &drop, false).await?;
             control.edit(&from, &to, &delay, true).await
         }
         Order::Partition(groups) => control.partition(&groups).await,
         Order::Isolate(node) => control.isolate(&node).await,
+        // `false` only simulates the crash.
         Order::Kill(node) => control.kill(&node, false).await,
         Order::Revive(node) => control.revive(&node).await,
         Order::Heal => control.heal().await,
