@@ -1,5 +1,8 @@
 //! Requires the root role on the non-v3 HTTP APIs while etcd's Auth service is enabled. etcd's
 //! permissions name only v3 keys, so they cannot grant access to v2 keys, backups or members.
+//!
+//! A `V3` value is a handle to the v3 API, which can act with one client's login. Only Raft nodes
+//! have that API, so the middleware does nothing on CASPaxos.
 
 use std::rc::Rc;
 
@@ -28,7 +31,8 @@ const UNAUTHORIZED: &str = "etcd's authentication is enabled, and this needs a u
 const WRONG_LOGIN: &str = "The name, password or token is wrong, or the token has expired. TOKEN is \
                            NAME:PASSWORD, or the result of a v3 login.";
 
-/// Marks a request that needs a login even where others need none, because of its `Host`.
+/// Marks a request whose `Host` header could come from DNS rebinding. It needs a login even on a
+/// route that is otherwise open.
 pub(crate) struct NeedsLogin;
 
 /// The state for [`require_root`]. Only a replica's client-facing listeners have one.
@@ -53,11 +57,14 @@ pub(crate) async fn require_root(
     routes: Next<BoxBody>,
 ) -> actix_web::Result<ServiceResponse> {
     let Some(Gate { state, v3 }) = gate.as_deref() else { return routes.call(request).await };
+    // This member cannot serve the request, but the others can. Close the connection, because most
+    // of etcd's HTTP clients do not try another member after an error response.
     if request.path().starts_with("/v2/keys") && state.leaves_to_others(is_read(request.request()))
     {
         service::clients::hang_up().await;
     }
     let (has_users, is_enabled) = (!v3.auth().is_empty(), v3.requires_login());
+    // Whether the login is checked against state that is confirmed to be current.
     let is_confirmed = !is_read(request.request()) && needs_quorum(request.request(), has_users);
     // `None` if nothing is checked beforehand, and `Some(None)` if the route is open to everybody.
     let client = (is_confirmed || is_enabled).then(|| acting_for(request.request(), v3, state));
@@ -139,6 +146,7 @@ fn may_get(client: &V3, route: Option<&Route>, path: &str) -> bool {
         || auth.rights(client.principal()).is_ok_and(|rights| rights.is_root())
 }
 
+/// Which login a request needs, or `None` if it needs none.
 fn requirement(route: Option<&Route>, method: &Method, path: &str) -> Option<Requirement> {
     let is_read = matches!(*method, Method::GET | Method::HEAD);
     match route {

@@ -40,13 +40,15 @@ pub async fn of_node(state: State) -> ApiResult {
 
 /// `GET /clients`: merges the reports of all nodes, which are asked with the caller's credentials.
 ///
-/// A client certificate cannot be forwarded, so this sends a token for its user instead. With a
-/// users file there are no such tokens, and the other nodes accept this node's own certificate.
+/// A client certificate cannot be forwarded, so with etcd's authentication this sends a token for
+/// the certificate's user instead. A cluster with a *users file* (a static list of users) has no
+/// such tokens, and the other nodes accept this node's own certificate.
 pub async fn of_cluster(request: HttpRequest, state: State) -> HttpResponse {
     let mut urls = members::client_urls(&state);
     urls.entry(state.node.clone()).or_default();
     let (client, authorization) =
         (node_client(state.context(), urls.len()), request.headers().get(AUTHORIZATION));
+    // `V3` is a handle with the caller's etcd login, which the middleware attaches.
     let login = request.extensions().get::<V3>().cloned();
     let token = match login.filter(|_| authorization.is_none()) {
         Some(login) => Some(login.delegated_token().await.map_err(|error| error.to_string())),

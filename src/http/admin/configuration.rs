@@ -2,9 +2,10 @@
 //! change is one *step* to new acceptor lists and quorum sizes. Some steps are safe only after a
 //! *rescan*, which reads every key so that a quorum of the current acceptors holds it.
 //!
-//! A request that names an acceptor's address could make a node connect to any host. So other
-//! routes reject an address with `UnknownPlace`, unless it is in the deployment file or has been in
-//! the configuration. Only this route, and Raft's member changes, introduce new addresses.
+//! A request that names an acceptor's address could make a node connect to any host. So an address
+//! is rejected with `UnknownPlace`, unless it is in the node's deployment (settings) file or has
+//! been in the configuration. Only `POST /configuration` on the admin listener, and Raft's member
+//! changes, introduce new addresses.
 
 use std::collections::BTreeMap;
 
@@ -265,6 +266,7 @@ async fn make_step(
 
 /// Whether a step is safe only after every key has been rescanned.
 fn needs_rescan(known: &Configuration, step: &ConfigurationStep) -> bool {
+    // `Hidden` means that the new quorums could miss a chosen value.
     matches!(known.after(step.clone()), Err(UnsafeConfiguration::Hidden { .. }))
 }
 

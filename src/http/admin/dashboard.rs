@@ -1,10 +1,13 @@
 //! The cluster dashboard, at `/` on the admin listener. Its files are embedded in the binary, and
 //! it sends requests only to this node.
 //!
-//! The files need no login. The page has its own login form, and marks its requests with
-//! `X-Requested-With: gryadka-dashboard`. Those get no Basic challenge, and are listed apart among
-//! the clients. Every user may read `/viewer`, so the page takes a rejection there for the end of
-//! its login.
+//! The files need no login. The dashboard has its own login form, and marks its requests with
+//! `X-Requested-With: gryadka-dashboard`. Marked requests get no Basic challenge, and are shown
+//! separately in the client list. Every user may read `/viewer`, so a rejection there tells the
+//! dashboard that its login has ended.
+//!
+//! The *gateway* is etcd's v3 API as JSON over HTTP. The HTTP/1 server asks this module which of
+//! the gateway's methods the dashboard may use.
 
 use std::time::Duration;
 
@@ -43,6 +46,7 @@ macro_rules! scripts {
     ($($name:literal),+) => { concat!($(include_str!(concat!("dashboard/", $name, ".js"))),+) };
 }
 
+/// Each file's URL path, content and content type.
 const FILES: [(&str, &str, &str); 15] = [
     ("/", include_str!("dashboard/index.html"), "text/html; charset=utf-8"),
     ("/page.css", include_str!("dashboard/page.css"), "text/css; charset=utf-8"),
@@ -83,7 +87,8 @@ pub fn serves_v3(method: &str, accepts_writes: bool) -> bool {
 }
 
 /// Whether a dashboard that the browser has loaded from a DNS name, not an IP address, may send
-/// this request. That holds for v3 reads and, with `may_write`, for writes of keys.
+/// this request. A hostile page could use DNS rebinding to pose as such a dashboard, so it may send
+/// only v3 reads and, with `may_write`, writes of keys.
 pub fn allows_dns_name(head: &RequestHead, may_write: bool) -> bool {
     match gateway::path(head) {
         Some(method) => V3_READS.contains(&method) || may_write && method == V3_WRITE,

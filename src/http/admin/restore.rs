@@ -1,6 +1,10 @@
 //! `/v2/admin/restore`: starts and ends restores, and blocks clients during a restore into an empty
 //! cluster. Each step raises the cluster's *restore mark*, a replicated number that says whether a
 //! restore is blocking clients, and which backup it loads.
+//!
+//! A cluster that is started with `--await-restore` is *awaiting* a restore: it blocks clients from
+//! the start. `mark.admits(None)` says whether a mark lets clients write. The `*LEVEL*` constants
+//! are feature levels: cluster-wide format versions, which rise once all members support them.
 
 use std::num::NonZeroU32;
 
@@ -49,10 +53,14 @@ pub async fn status(request: HttpRequest, state: State) -> ApiResult {
     status["unfinished"] = json!(backup_of(mark));
     status["awaited"] = json!(state.with_awaited(mark) == RestoreMark::AWAITED);
     status["mark"] = json!(mark);
+    // A merge (a restore into existing data) needs the v3 revisions, and must know whether the
+    // cluster can skip to a higher revision without a compaction.
     if let Some(v3) = state.service.v3() {
         let can_skip = state.upgrader().known_level() >= LEVEL_6;
         status["merges"] = json!({ "revision": v3.status().revision, "compacted": v3.status().compacted, "canSkip": can_skip });
     }
+    // Connections have an `Authorization` only if the node has a users file, which takes the place
+    // of etcd's authentication.
     if let Some(v3) = state.service.v3().filter(|_| state.upgrader().known_level() >= AUTH_LEVEL) {
         status["authentication"] = json!(match request.conn_data::<Authorization>() {
             Some(_) => "usersFile",
@@ -109,7 +117,8 @@ pub(super) async fn is_empty(state: &ClientState) -> ApiResult<bool> {
 }
 
 /// Looks for any key in the page after `after`. Deleted keys leave any number of tombstones and
-/// directories behind, which do not count, so a full search may need several requests.
+/// directories behind. These do not count as keys, unless a directory has a TTL, so a full search
+/// may need several requests.
 async fn search(state: &ClientState, after: String) -> ApiResult<Search> {
     let mut request = PageRequest::new("");
     (request.recursive, request.hidden, request.limit, request.after) = (true, true, 1, after);

@@ -1,7 +1,8 @@
 //! `POST /v2/admin/restore/keys`: writes a batch of lines from a backup.
 //!
 //! The cluster's *restore mark* says whether a restore is blocking clients. The mark that a restore
-//! sets is also its ID (`run`). A *merge* is a restore into a cluster that already has keys.
+//! sets is also its ID (`run`). A *merge* is a restore into a cluster that already has keys. It
+//! does not block clients, so `mark.admits(None)`, which asks whether clients may write, is true.
 
 use actix_web::{HttpRequest, HttpResponse, web};
 use backup::{Batch, Entry, Item, Loaded};
@@ -37,12 +38,15 @@ enum Preserve {
     History,
 }
 
+/// The entries of one batch, sorted by how they are written.
 #[derive(Default)]
 struct Work {
     directories: Vec<Write>,
+    /// The keys of the v2, raw and Redis APIs.
     keys: Vec<Write>,
     v3: Option<Import>,
     auth: Option<AuthData>,
+    /// A message for each entry that cannot be written.
     skipped: Vec<String>,
 }
 
@@ -51,6 +55,8 @@ pub async fn batch(request: HttpRequest, payload: web::Payload, state: State) ->
     let lines = body::read(state.context(), payload, Entry::MAX_LINE_BYTES).await?;
     let options = web::Query::<Options>::from_query(request.query_string());
     let options = options.map_err(|error| ApiError::Malformed(error.to_string()))?;
+    // v3 entries may exceed etcd's size limit only once the cluster's feature level (its format
+    // version) allows that. Reading the level needs a quorum, so small batches skip it.
     let max_v3_bytes = match lines.len() > mvcc::MAX_REQUEST_BYTES
         && state.upgrader().level().await? >= OVERSIZE_LEVEL
     {
@@ -78,6 +84,7 @@ pub async fn batch(request: HttpRequest, payload: web::Payload, state: State) ->
         ));
     }
     if let Some(auth) = work.auth.take() {
+        // Connections have an `Authorization` only if the node has a users file.
         if request.conn_data::<Authorization>().is_some() {
             return Err(ApiError::Conflict(
                 "a cluster with a users file cannot take etcd's".into(),

@@ -1,5 +1,6 @@
 //! Writes the v2, raw and Redis keys of a batch from a backup, and names them in the audit log.
-//! `run` identifies the restore that the batch belongs to.
+//! The handler in `restore_batch.rs` calls it. `run` identifies the restore that the batch belongs
+//! to, and `loaded` collects the counts and messages for the response.
 
 use std::collections::HashSet;
 
@@ -18,6 +19,8 @@ const CONCURRENT_KEYS: usize = 128;
 /// The most attempts at a key that clients keep changing between its read and its write.
 const MAX_ATTEMPTS: usize = 32;
 
+/// Tries each write once. If a write only creates its key and the key exists, the key is left alone
+/// and not reported.
 pub async fn write(
     state: &ClientState,
     run: RestoreMark,
@@ -121,6 +124,7 @@ fn path(write: &Write) -> String {
 /// Whether only the condition of a write has failed.
 fn is_conflict(error: &Error) -> bool {
     match error.code {
+        // Without `found_index`, the name is taken by a directory, not by a key.
         ErrorCode::NodeExists => error.found_index.is_some(),
         code => matches!(code, ErrorCode::CompareFailed | ErrorCode::KeyNotFound),
     }

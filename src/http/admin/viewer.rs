@@ -3,6 +3,11 @@
 //! The dashboard has no permission logic. It just sends each read or write of a key, and shows any
 //! rejection. But it must know which ranges it may list. So this route tries candidate paths and
 //! ranges on the functions that check requests, and returns the permitted ones.
+//!
+//! A node has at most one of two kinds of users. A *users file* gives each user a role, and may
+//! limit the user to the keys below one path (`keys`). etcd's Auth service has *logins*, whose
+//! roles grant v3 key ranges. The middleware attaches a `Viewer` to the request for the first kind,
+//! and a `V3` handle and `LoginRights` for the second.
 
 use actix_web::http::header::CACHE_CONTROL;
 use actix_web::{HttpMessage, HttpRequest, HttpResponse};
@@ -97,6 +102,7 @@ impl Caller<'_> {
 
     /// The v3 ranges that the caller may read, in the gateway's format. They may overlap.
     fn readable_ranges(&self) -> Vec<Value> {
+        // In etcd's notation, the range from `\0` to `\0` covers all keys.
         let mut ranges: Vec<(Vec<u8>, Vec<u8>)> = vec![(vec![0], vec![0])];
         ranges.extend(self.keys().into_iter().flat_map(ranges_within));
         if let Some(login) = self.login {

@@ -3,6 +3,9 @@
 //! `read`, `write` and `id` are built in, so its clients never need to register them. No other
 //! name can be registered: Gryadka JS evaluates a function that the client sends, but this server
 //! runs no code from clients.
+//!
+//! `write` stores `{ver, val}` if the key has the expected version. `read` and `id` both return the
+//! value, and differ only for an absent key, for which `id` returns `null`.
 
 use actix_web::http::StatusCode;
 use actix_web::{HttpRequest, HttpResponse, web};
@@ -52,6 +55,8 @@ struct RegisterChange {
     name: String,
 }
 
+/// Builds an error response in Gryadka JS's format. The attached `Outcome` tells the metrics and
+/// logs whether the request may have taken effect, which the status alone does not show.
 pub(crate) fn refuse(
     status: StatusCode,
     code: &str,
@@ -147,6 +152,8 @@ async fn run(
 ) -> Result<HttpResponse, RequestError> {
     state.check_not_restoring().await?;
     let outcome = state.service.submit(key, submission).await?.outcome;
+    // Check again, since a lagging node may have just learned of a restore. The argument says
+    // whether the request is a read.
     state.check_no_restore_began(name != "write")?;
     let value = render(&outcome.after, if name == "id" { "null" } else { VersionedJson::ABSENT });
     let body = format!(r#"{{"value":{value}}}"#);
@@ -156,8 +163,8 @@ async fn run(
     Ok(if is_done { response } else { Outcome::Precondition.attach(response) })
 }
 
-/// Parses an object or a number. A string is shortened first, because serde quotes it in the
-/// error, with up to six bytes for each.
+/// Parses an object or a number. A JSON string is always an error here, so it is replaced with a
+/// short one first: serde would quote it in the error, escaped to up to six times its size.
 fn parse<'a, T: Deserialize<'a>>(json: &'a [u8]) -> serde_json::Result<T> {
     serde_json::from_slice(if json.trim_ascii_start().starts_with(b"\"") {
         b"\"...\""

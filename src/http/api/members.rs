@@ -1,5 +1,9 @@
 //! The cluster's members. raftexample's `POST|DELETE /{id}` changes them, and etcd's
 //! `GET /v2/members` and `GET /v2/machines` list them.
+//!
+//! raftexample is etcd's sample Raft server, whose API this server also serves. Only Raft has
+//! members, so `state.members()` is `None` on CASPaxos, and the nodes that serve clients are listed
+//! instead.
 
 use std::collections::BTreeMap;
 
@@ -178,8 +182,8 @@ pub fn check_read(request: &HttpRequest) -> ApiResult<()> {
     }
 }
 
-/// Responds in etcd's format. As in etcd, a rejected request gets only a message. Other errors,
-/// such as for a request that is not supported, also get an error code.
+/// Responds in etcd's format. As in etcd, a request that the cluster could not serve (`Refused`)
+/// gets only a message. Other errors, such as for an unsupported request, also get an error code.
 pub fn answer(state: &ClientState, body: ApiResult<impl Serialize>) -> HttpResponse {
     let body = match body {
         Ok(body) => body,

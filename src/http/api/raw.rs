@@ -1,4 +1,10 @@
-//! The raw API, as in raftexample: the key is the path, the value the body.
+//! The raw API, as in raftexample (etcd's sample Raft server): the key is the path, and the value
+//! is the body. It serves every path of the client listener that no other route matches. A key's
+//! ETag is its modified index.
+//!
+//! Clients are blocked while a backup is being restored. Each handler checks that before the
+//! request and again afterwards, because a lagging node may learn of the restore in between. The
+//! argument of `check_no_restore_began` says whether the request is a read.
 
 use actix_web::http::{Method, StatusCode};
 use actix_web::{HttpRequest, HttpResponse, HttpResponseBuilder, web};
@@ -60,6 +66,7 @@ async fn put(
     if ttl_seconds.is_some() {
         let mut write = Write::new(key.as_str(), operation, value);
         (write.ttl_seconds, write.request_id) = (ttl_seconds, request_id);
+        // If the write could shorten the key's TTL, cancel it when the client disconnects.
         super::v2::withdraw_if_harmful(request, &write)?;
         return Box::pin(put_with_ttl(state, write)).await;
     }
@@ -76,6 +83,9 @@ async fn put(
     })
 }
 
+/// Writes through the v2 keyspace, because a plain `Command` cannot carry a TTL. In the result,
+/// `Refused` means that the cluster could not serve the write, and `Rejected` that the state of the
+/// keys does not permit it.
 async fn put_with_ttl(state: &ClientState, write: Write) -> ApiResult {
     state.require_keyspace().await?;
     let result = state.service.write(write, None).await;

@@ -43,6 +43,7 @@ pub async fn public(state: State) -> HttpResponse {
     HttpResponse::Ok().json(json!(with_redundancy(&state).await.public()))
 }
 
+/// The node's status, including its *redundancy*: which members serve, and how many more may fail.
 pub(super) async fn with_redundancy(state: &ClientState) -> NodeStatus {
     status(state, redundancy::measure(state).await).await
 }
@@ -70,8 +71,8 @@ pub async fn one(variable: web::Path<String>, state: State) -> ApiResult {
     }
 }
 
-/// Returns the stored key-value pairs, as the upstream project's `log` variable does. On Raft, they
-/// are those that this replica has applied, and are added to `progress`, the Raft log's indexes.
+/// Serves `/debug/log`: the first stored key-value pairs, read locally. On Raft, they are the pairs
+/// that this replica has applied, and are added to `progress`, the Raft log's indexes.
 async fn log(state: &ClientState, progress: Option<Value>) -> Map<String, Value> {
     let mut shown: Map<String, Value> = read(&progress.unwrap_or_default());
     match state.service.list(String::new(), Consistency::Stale, pairs).await {
@@ -129,16 +130,19 @@ async fn status(state: &ClientState, redundancy: Option<Redundancy>) -> NodeStat
         ..NodeStatus::default()
     };
     all.health = Some(state.observe_health(all.redundancy.as_ref()).await);
+    // The matrix holds the injected drop rate and delay for each pair of nodes.
     if let Ok(Some((matrix, _))) = state.chaos.matrix() {
         all.drop_matrix = Some(json!(matrix.drop));
         all.delay_matrix = Some(json!(matrix.delay));
         all.matrix_version = Some(matrix.version);
     }
+    // A CASPaxos node has `Acceptors`, and a Raft node has a `Fixed` configuration.
     match &state.configuration {
         Configurations::Acceptors { acceptors, collector } => {
             if let Some(repair) = acceptors.describe_repair() {
                 all.repair = Repair { scrub: all.repair.scrub, ..repair };
             }
+            // Omit the problems of hosts whose acceptors have left the cluster.
             let former = acceptors.former_hosts();
             all.address_problems.retain(|it| !it.split(' ').any(|word| former.contains(word)));
             all.configuration = configuration::describe(acceptors);

@@ -1,4 +1,5 @@
-//! A node's liveness, readiness and version.
+//! A node's liveness, readiness and version, in this server's own format. The handlers in
+//! `probes.rs` call `health` and `live` unless a probe must be answered as etcd would.
 
 use actix_web::{HttpRequest, HttpResponse};
 use health::status::Redundancy;
@@ -42,7 +43,8 @@ pub async fn health(request: HttpRequest, state: State) -> HttpResponse {
     }
 }
 
-/// Lists one check per line, in etcd 3.5's format.
+/// Lists one check per line, in etcd 3.5's format. `checked` decides the status: it is the check of
+/// writes for `/health`, and equals `reads` for `/readyz`.
 async fn checks(
     reads: Result<(), String>,
     checked: Result<(), String>,
@@ -129,7 +131,8 @@ pub fn version(state: State, listener: &str) -> HttpResponse {
     HttpResponse::Ok().json(shown)
 }
 
-/// The server and cluster versions, by which etcd's clients choose an API.
+/// The server and cluster versions, by which etcd's clients choose an API. They announce v3 only on
+/// Raft, and only once the cluster's feature level (its format version) has reached `TREE_LEVEL`.
 pub(super) fn etcd_versions(state: &ClientState) -> (String, String) {
     // The last etcd release with only the v2 API.
     let v2_only = || ("2.3.8".into(), "2.3.0".into());

@@ -1,7 +1,9 @@
 //! etcd's probes, with their parameters and named checks.
 //!
-//! `gryadka-etcd` always responds as etcd does. The other servers do so when a request has one of
-//! etcd's parameters, and otherwise call the handlers in `health.rs`.
+//! `gryadka-etcd`, the drop-in replacement for etcd, always responds as etcd does (`etcd_probes`).
+//! The other server binaries do so when a request has one of etcd's parameters, and otherwise call
+//! the handlers in `health.rs`. `v3()` is `None` on CASPaxos, where the checks of a Raft replica do
+//! not apply.
 
 use std::fmt::Write;
 
@@ -62,6 +64,7 @@ impl Check {
             {
                 Err("not supported for learner".into())
             }
+            // Like a learner, a member whose store does not count towards quorums is not ready.
             (Check::NonLearner, _) => state.check_store().await,
             _ => Ok(()),
         }
@@ -125,8 +128,10 @@ async fn check_health(parameters: &Parameters, state: &ClientState) -> Result<()
         return Err(format!("ALARM {name}"));
     }
     let check = match parameters.serializable {
-        // Liveness probes ask this way, and a restart would lose a displaced store's data.
+        // Liveness probes ask this way, so skip the checks below. If the data directory has been
+        // deleted or moved, a restart would lose the data that the process still has open.
         Some(true) => Check::SerializableRead,
+        // `Alone`: the member began as a cluster of one, but its settings list other members.
         _ if health.has(Cause::DataDirectory) || health.has(Cause::Alone) => {
             return health.check_writes();
         }
@@ -136,6 +141,7 @@ async fn check_health(parameters: &Parameters, state: &ClientState) -> Result<()
         _ => Check::LinearizableRead,
     };
     check.run(state).await.map_err(|why| format!("RANGE ERROR:{why}"))?;
+    // `Stalled`: a quorum serves reads, but does not store writes.
     let stall = health.faults.into_iter().find(|fault| fault.cause == Cause::Stalled);
     stall.filter(|_| parameters.serializable != Some(true)).map_or(Ok(()), |it| Err(it.message))
 }

@@ -2,6 +2,9 @@
 //!
 //! Raft voters already probe each other. An idle CASPaxos cluster sends nothing, so its
 //! acceptors are probed on demand.
+//!
+//! `/health?verbose`, `/metrics` and `/debug` show the result. A store is *confirmed* once it is
+//! known not to be a stale copy, and it counts towards quorums only then.
 
 use std::collections::BTreeMap;
 
@@ -47,6 +50,7 @@ async fn of_acceptors(admin: &AcceptorAdmin, cluster: Option<ClusterId>) -> Opti
     if let Some(target) = configuration.repairing() {
         let member = members.entry(target.id.to_string()).or_default();
         if member.problem.is_none() {
+            // A *retired* acceptor was removed because it was absent, so its store may be intact.
             *member =
                 failed(if target.is_retired { AWAITS_REFILL } else { "it is being repaired" });
         }
@@ -57,6 +61,7 @@ async fn of_acceptors(admin: &AcceptorAdmin, cluster: Option<ClusterId>) -> Opti
 }
 
 fn of_replicas(replica: &ReplicaStatus) -> Option<Redundancy> {
+    // There are two voter sets during a joint-consensus change, and each needs a majority.
     let sets = &replica.voter_sets;
     sets.iter().flatten().find(|id| replica.id == Some(**id))?;
     let member = |id: &u64| (id.to_string(), replica_problem(replica, *id).unwrap_or_else(serving));

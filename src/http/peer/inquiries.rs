@@ -1,5 +1,14 @@
 //! Responds to other nodes' inquiries outside consensus: free space, timings, addresses, TTLs and
 //! reachability.
+//!
+//! Each is a POST on the peer listener, whose body is the cluster's name and the question:
+//!
+//! - `room` returns the node's free memory and disk space.
+//! - `timings` returns its disk sync time and its round-trip times to other members.
+//! - `introduction` names its acceptor, and says where it serves clients.
+//! - `page` returns a page of *countdowns*, the keys' remaining TTLs, for a node that has
+//!   restarted.
+//! - `reach` says whether this node can call a given acceptor.
 
 use actix_web::{FromRequest, HttpRequest, HttpResponse, Resource, ResponseError, web};
 use caspaxos::AcceptorId;
@@ -103,6 +112,7 @@ async fn respond<Asked: DeserializeOwned, Response: Serialize>(
     if cluster != state.cluster {
         return HttpResponse::Conflict().body("this node belongs to another cluster\n");
     }
+    // Fault injection is simulating a crash of this node.
     if state.chaos.is_cut() {
         return HttpResponse::ServiceUnavailable().finish();
     }

@@ -1,5 +1,10 @@
 //! The peer API: batches of calls from other nodes. Start at `batch`. The submodules decode and
 //! deduplicate batches, track replicas' connections, and serve inquiries outside the protocols.
+//!
+//! A batch goes to the node's CASPaxos acceptor or to its Raft replica. The *wire version* is the
+//! version of a batch's encoding. The *feature level* is the version of the formats that the
+//! cluster uses, and a sender whose wire version is too old for that level is rejected. `held` is
+//! the batch's memory reservation, which is kept until its calls have been served.
 
 pub(crate) mod connections;
 mod decoding;
@@ -77,6 +82,7 @@ pub async fn batch(
     let (body, held) =
         match body::read_batch(&state.context, request.headers(), payload, max_bytes).await {
             Ok((body, mut memory)) => {
+                // Let the next large batch be read, while this one's memory stays reserved.
                 memory.release_large();
                 (body, Some(memory))
             }
@@ -97,6 +103,7 @@ pub async fn batch(
     if let Err(why) = check_level(&request, version) {
         return HttpResponse::BadRequest().body(format!("{why}\n"));
     }
+    // Nodes exchange their wall clock readings, in order to report clock skew.
     let clock = request.headers().get(clocks::HEADER);
     let reading = clock.and_then(|it| clocks::ClockReading::parse(it.as_bytes(), None));
     note_calling_replica(&request, &state, &batch, reading);
@@ -159,6 +166,7 @@ async fn process(
     };
     match tokio::time::timeout(timeout, answer).await {
         Ok(Ok(Some(mut replies))) => {
+            // A sender without this header is an older release, which lacks some error kinds.
             if !request.headers().contains_key(TYPED_ERRORS_HEADER) {
                 erase_error_kinds(&mut replies);
             }
@@ -209,6 +217,7 @@ async fn serve(
     Ok(match calls {
         BatchCalls::Acceptor { to, calls } => {
             let acceptor = wanted("acceptor", &to, &state.acceptor, &sender, &state.node)?;
+            // Tell this node's proposer early that a rival's ballot has preempted its own.
             if let Some(acceptors) = acceptors {
                 overhear(&calls, acceptors.shards().proposers);
             }
@@ -228,7 +237,8 @@ async fn serve(
     })
 }
 
-/// Waits until there is memory for the lease renewals among the calls. Members take turns.
+/// Waits until there is memory for the lease renewals among the calls, and returns their permit, or
+/// `None` if there are none. The permits are shared fairly among the sending members.
 async fn await_turn_of_renewals(
     context: &Context,
     from: ReplicaId,

@@ -100,7 +100,8 @@ pub fn parse_pair(pair: &str) -> Result<(String, Bytes), ApiError> {
         true => percent_decode(&text.replace('+', " ")),
         false => percent_decode(text),
     };
-    // No parameter has a long name, and an error quotes it with up to six bytes for each.
+    // Truncate the name: no valid name is long, and an error message quotes an unknown name,
+    // escaped to up to six times its size.
     let mut name = decode(name)?;
     name.truncate(64);
     Ok((String::from_utf8_lossy(&name).into_owned(), decode(value)?.into()))

@@ -1,7 +1,9 @@
 //! Rejects headers and parameters that would change the meaning of a write, but that the
 //! route does not implement. Supported conditions are in [`condition`](super::condition).
 //!
-//! Anything else, such as a cache buster or a trace ID, is ignored.
+//! Ignoring such an option would silently turn a conditional write into an unconditional one, or a
+//! key that should expire into a permanent one. Anything else, such as a cache buster or a trace
+//! ID, is ignored. So parameters are judged by their names, with the word lists below.
 
 use actix_web::HttpRequest;
 use actix_web::http::header::IF_MATCH;

@@ -1,7 +1,12 @@
 //! The routes of each listener, and who may use them.
 //!
 //! A resource cannot be added without stating the roles that it needs. [`Access`](super::Access)
-//! enforces them on a node with a users file. A route without handlers only states roles.
+//! enforces them on a node with a *users file*, a static list of users and their roles. A route
+//! without handlers only states roles. The first route that matches a path applies.
+//!
+//! `route(path, A, B, ..)` needs role A for GET and HEAD, and role B for other methods. `readable`,
+//! `writable`, `editable` and `probed` build resources for different sets of methods. `/chaos`
+//! controls fault injection.
 
 pub(crate) mod etcd;
 

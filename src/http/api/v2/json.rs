@@ -1,4 +1,7 @@
 //! Events and listings in the JSON of etcd's v2 API.
+//!
+//! As in etcd, a *node* here is a key or a directory. Listings arrive as flat lists of nodes, and
+//! `Directory` nests them for output.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -68,7 +71,8 @@ struct TextFormatter(Vec<u8>);
 
 impl Formatter for TextFormatter {
     fn write_byte_array<W: ?Sized + Write>(&mut self, out: &mut W, value: &[u8]) -> io::Result<()> {
-        /// The library reserves six times as much for each piece, and puts it in quotes.
+        /// The chunk size. `json_escape_simd` reserves six times the size of each chunk. It also
+        /// puts each chunk in quotes, which are stripped below.
         const PIECE_BYTES: usize = 4 << 10;
         let text = as_text(value);
         let mut rest = &*text;
@@ -108,7 +112,7 @@ impl<'a> NodeJson<'a> {
         }
     }
 
-    /// About the size of its JSON, if little needs escaping.
+    /// Estimates the size of the node's JSON, assuming that little needs escaping.
     fn expected_bytes(&self) -> usize {
         let below: usize = self.nodes.iter().map(Self::expected_bytes).sum();
         96 + self.key.len() + self.value.map_or(0, Bytes::len) + below

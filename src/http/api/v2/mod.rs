@@ -10,6 +10,10 @@
 //! Extensions to etcd: a read that accepts `application/octet-stream` returns only the value,
 //! byte for byte; `dir=true` selects the directory if a key has the same name; `hidden=true`
 //! also lists hidden keys; `after` lists in pages; `keepTtl=true` changes only the value.
+//!
+//! Errors 209 and 210 are etcd's "Invalid field" and "Invalid POST form". Requests fail while a
+//! backup is being restored. That is checked again afterwards, because a lagging node may learn of
+//! the restore late; the argument of `check_no_restore_began` says whether the request is a read.
 
 pub mod json;
 mod keep_ttl;
@@ -94,6 +98,7 @@ async fn handle(
         let response = sending::read(state.context(), read).await;
         state.check_no_restore_began(true)?;
         let is_found = response.as_ref().is_ok_and(|response| response.status().is_success());
+        // `None` counts the operation as a read.
         state.metrics.operations().count(None, is_found);
         return response;
     }
@@ -133,6 +138,8 @@ async fn apply(
         return Err(EtcdError::Invalid { code: 209, cause: NO_DIRECTORIES.into() });
     }
     withdraw_if_harmful(request, &write)?;
+    // TTLs, directories and in-order keys are unavailable until a cluster that began on an older
+    // release has finished its upgrade.
     if !write.is_plain() {
         state.require_keyspace().await?;
     }

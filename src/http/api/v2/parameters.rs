@@ -1,4 +1,7 @@
 //! The parameters of a v2 keys request, checked and turned into a write or a watch.
+//!
+//! The numbers are etcd's v2 error codes: 201 for an empty `prevValue`, 202 for a bad TTL, 203 for
+//! a bad index, 209 for any other invalid field, and 211 and 212 for an invalid refresh.
 
 use actix_web::HttpRequest;
 use actix_web::http::Method;
@@ -13,22 +16,30 @@ use crate::http::api::v2::response::EtcdError;
 use crate::http::request::condition::{self, Condition};
 use crate::http::request::form::{Form, parse_number, parse_ttl};
 
+/// A request's parameters. The fields without a comment have the same meaning as in etcd.
 pub struct Parameters {
     pub recursive: bool,
     pub dir: bool,
+    /// Whether to include keys whose names start with an underscore.
     pub hidden: bool,
+    /// The most keys that a listing returns.
     pub limit: Option<u64>,
+    /// Asks for one page of a listing, which continues after this name.
     pub after: Option<String>,
+    /// Whether such a page includes the values.
     pub values: bool,
     pub no_value_on_success: bool,
     pub wait: bool,
+    /// Whether a PUT changes only the value, and leaves the TTL running.
     pub keep_ttl: bool,
     condition: Condition,
     ttl_seconds: Option<u32>,
     refresh: bool,
     stream: bool,
+    /// Where a watch starts: at etcd's `waitIndex`, or at the `cursor` of an earlier response.
     since: Since,
     quorum: Option<bool>,
+    /// `linearizable` or `stale`, as an alternative to `quorum`.
     consistency: Option<Consistency>,
 }
 
@@ -38,6 +49,7 @@ impl Parameters {
         let index = number(form, "prevIndex", 203)?.filter(|index| *index > 0);
         let since = since(form)?;
         let recursive = flag(form, "recursive")?.unwrap_or(false);
+        // Only validate it: listings are always sorted.
         flag(form, "sorted")?;
         let wait = flag(form, "wait")?.unwrap_or(false);
         let dir = flag(form, "dir")?.unwrap_or(false);
@@ -139,6 +151,7 @@ impl Parameters {
         form: &Form,
         request: &HttpRequest,
     ) -> Result<Write, EtcdError> {
+        // Validate the key. A POST appends an index to the name, so check the longest one.
         match (request.method(), name.is_empty()) {
             (&Method::POST, true) => {}
             (&Method::POST, false) => drop(body::key(&format!("{name}/{}", u64::MAX))?),

@@ -1,4 +1,7 @@
 //! The responses of etcd's v2 API: events, listings and errors as JSON.
+//!
+//! The numbers are etcd's error codes, and `message` lists their meanings. A *cursor* is this
+//! server's token for resuming a prefix watch on CASPaxos, which has no index across keys.
 
 use actix_web::http::StatusCode;
 use actix_web::http::header::{ALLOW, HeaderName, HeaderValue};
@@ -29,6 +32,7 @@ struct ErrorBody<'a> {
     message: &'a str,
     cause: &'a str,
     index: u64,
+    /// An extension to etcd's format, which says whether the request may have taken effect.
     #[serde(skip_serializing_if = "Option::is_none")]
     outcome: Option<&'static str>,
 }
@@ -177,6 +181,7 @@ impl ResponseBuilder {
                 let code = match error {
                     ApiError::Unauthorized(_) | ApiError::Forbidden(_) => 110,
                     ApiError::Refused(RequestError::IdReused | RequestError::Superseded) => 209,
+                    // The cluster could not serve the request. 300 is etcd's Raft internal error.
                     ApiError::Refused(_) => 300,
                     _ => 209,
                 };

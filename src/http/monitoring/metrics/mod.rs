@@ -49,6 +49,7 @@ async fn from_status(state: &ClientState) -> Samples {
     add_client_certificates(&mut out, &context.clients);
     if let Some(acceptors) = state.acceptors() {
         table::add_caspaxos(&mut out, &status, &acceptors.configuration());
+        // A proposer's shards partition the keys. `status.proposer` itself describes the first.
         let others = status.proposer.shards.iter().skip(1);
         for (number, shard) in [&status.proposer].into_iter().chain(others).enumerate() {
             table::add_shard(&mut out, &number.to_string(), shard);
@@ -81,7 +82,7 @@ fn add_client_certificates(out: &mut Samples, registry: &Registry) {
 }
 
 /// Pairs of a metric's name here and etcd's name for it. Some of etcd's names break Prometheus's
-/// naming rules, so only `gryadka-etcd` exports them.
+/// naming rules, so only `gryadka-etcd`, the drop-in replacement for etcd, exports them.
 const ETCD_NAMES: [(&str, &str); 17] = [
     ("gryadka_v3_keys", "etcd_debugging_mvcc_keys_total"),
     ("gryadka_v3_watchers", "etcd_debugging_mvcc_watcher_total"),

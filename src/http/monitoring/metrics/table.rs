@@ -1,4 +1,12 @@
 //! Every metric that is derived from the node's status: its name, labels, value and description.
+//!
+//! `GET /metrics` calls these functions on each scrape. A value of `None` omits the sample, and
+//! `Samples::milliseconds` exports its value in seconds. The descriptions use these terms:
+//!
+//! - The *store* is the node's storage engine, and a *scrub* rereads it to find corruption.
+//! - A *share* is the part of the memory budget for one kind of message.
+//! - The compaction mode *fit* keeps as much v3 history as there is room for.
+//! - A *shard* is one of the event loops among which a CASPaxos proposer partitions the keys.
 
 use caspaxos::Configuration;
 use health::Cause;
