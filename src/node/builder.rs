@@ -1,4 +1,9 @@
 //! The steps that start a node. `Node::start` calls them in order.
+//!
+//! The *deployment* is the node's settings. It gives the node any of three roles: a CASPaxos
+//! acceptor, a CASPaxos proposer and a Raft replica. Each proposer or replica has a `Service`, but
+//! only one of them serves clients. A node that `has_endpoints` runs as `gryadka-etcd`, the drop-in
+//! replacement for etcd, and takes its listeners and certificates from etcd's flags.
 
 use std::sync::Arc;
 use std::thread::JoinHandle;
@@ -32,23 +37,26 @@ use crate::operations::{AcceptorAdmin, scrub};
 pub struct NodeBuilder<'a> {
     context: &'a Arc<Context>,
     deployment: &'a Deployment,
-    /// The event loops of acceptors and shards.
+    /// The event loops of the acceptor and of the proposer's shards, which partition the keys.
     pub arbiters: Vec<Arbiter>,
     pub services: Vec<Service>,
     /// The replica, and the message to log if it is removed from the cluster.
     pub replica: Option<(Replica, String)>,
+    /// The replica's self-repair handle, and its store's cluster at startup.
     pub repair: Option<(Repair, Option<ClusterId>)>,
     pub security: Security,
     /// The client-facing state of the protocol that serves clients, if any.
     clients: Option<ClientState>,
     acceptors: Option<AcceptorAdmin>,
     peer_state: PeerState,
+    /// Fault injection.
     chaos: Chaos,
     pub disk: NodeDisk,
 }
 
 impl<'a> NodeBuilder<'a> {
-    /// Loads the certificates and users, and checks for safety copies in the data directory.
+    /// Loads the certificates and users, and checks the data directory for safety copies: backups
+    /// that an earlier repair has saved.
     pub fn prepare(context: &'a Arc<Context>) -> Result<Self, StartError> {
         let deployment = &context.config.deployment;
         let security = match context.config.has_endpoints() {
@@ -148,7 +156,8 @@ impl<'a> NodeBuilder<'a> {
         }
     }
 
-    /// Starts the tasks that scrub the store and compare it with the other members' stores.
+    /// Starts the tasks that scrub the store (reread it to find corruption), and that compare it
+    /// with the other members' stores.
     pub fn start_store_checks(&self) {
         let api = &self.context.config.api;
         let v3 = self.services.iter().find_map(Service::v3);

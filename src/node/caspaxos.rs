@@ -1,4 +1,15 @@
 //! Starts CASPaxos on a node: its acceptor, its proposer and the links to the acceptors.
+//!
+//! `NodeBuilder` calls `start_own_acceptor` and then `start_proposer`. An acceptor's store is
+//! either embedded in a node or kept in a Redis server, which each proposer drives through a local
+//! actor. These terms recur:
+//!
+//! - The *deployment file* holds the node's settings. It defines the initial (*founding*)
+//!   configuration, and each later configuration has a higher *epoch*.
+//! - With *self-repair*, proposers wipe a corrupt or stale acceptor and refill it from the others.
+//!   A *safety copy* is a backup that is saved before a repair changes a store.
+//! - A *scrub* rereads a store to find corruption. A store is *torn* if it has discarded an
+//!   incomplete last write.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -91,6 +102,8 @@ pub fn start_own_acceptor(
                     async || true,
                 ));
             }
+            // The guard keeps a wiped acceptor from bootstrapping a second cluster while its
+            // previous cluster still calls it. With `--await-restore`, a new cluster is intended.
             let heeds_callers = deployment.listen.peer.is_some() && !deployment.await_restore;
             let guard = heeds_callers.then(Default::default);
             let copies = SafetyCopies::new(acceptor.clone(), &disk.data);
@@ -182,6 +195,8 @@ pub fn start_proposer(
     let keyspace = ProposerKeyspace::start(acceptors.clone(), own_acceptor);
     let service = Service::new(Backend::Caspaxos(Arc::new(keyspace)), admitter);
     ask_peers(deployment, &acceptors, chaos);
+    // The collector removes the tombstones of deleted keys. Self-repair may remove an absent
+    // acceptor that has blocked it for `absence_timeout`.
     let collector = CollectorView::default();
     let collection = Collector::new(acceptors.clone(), proposer.collection, collector.clone());
     let absence_timeout = collection.max_pause();

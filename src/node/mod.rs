@@ -2,6 +2,9 @@
 //!
 //! `run` is the entry point, and `StartError` says why a start failed. Read `builder.rs` first:
 //! its `NodeBuilder` starts the protocols (`caspaxos.rs`, `replica.rs`) and then the `listeners`.
+//!
+//! A node is a Raft *replica*, a CASPaxos acceptor or proposer, a load generator, or several of
+//! these. With *self-repair*, it restarts to replace a store that is corrupt or stale.
 
 mod builder;
 mod caspaxos;
@@ -52,7 +55,8 @@ const IDLE_TIME: Duration = Duration::from_secs(1);
 /// The exit code after an invariant violation (`EX_SOFTWARE` of sysexits).
 pub(crate) const BROKEN_STATUS: i32 = 70;
 
-/// What `gryadka-etcd` has opened during a conversion, before its node starts.
+/// What `gryadka-etcd`, the drop-in replacement for etcd, has opened before its node starts, while
+/// it converted etcd's data directory.
 #[derive(Default)]
 pub struct OpenedEarly {
     pub ports: ReservedPorts,
@@ -94,7 +98,7 @@ pub fn run(
         if let Some(v3) = node.services.iter().find_map(Service::v3)
             && let Some(raft) = &deployment.actors.raft
         {
-            // This task comes first, because the quota's depends on its compaction mode.
+            // Start compaction first, because the quota task depends on the mode that it sets.
             let compaction = raft.settings.auto_compaction.unwrap_or_default();
             spawn_background(v3.clone().compact_automatically(compaction));
             spawn_background(v3.clone().watch_quota());
@@ -113,7 +117,9 @@ pub fn run(
             log::error!("a thread panicked");
         }
     }
-    // Dropping the last handle would do this too, but the corruption handler keeps one.
+    // Record how far the store is durable, so that the next start can tell corruption from an
+    // interrupted write. Dropping the last handle would do this too, but the corruption handler
+    // keeps one.
     if let Some(Err(error)) = disk.map(|disk| disk.mark()) {
         log::warn!("{node}: cannot record where its log ends: {error}");
     }
@@ -139,6 +145,7 @@ struct Node {
     services: Vec<Service>,
     /// The replica, and the message to log if it is removed from the cluster.
     replica: Option<(Replica, String)>,
+    /// The replica's self-repair handle, and its store's cluster at startup.
     repair: Option<(Repair, Option<ClusterId>)>,
     listeners: Vec<Listener>,
     pool: Pool,
@@ -220,7 +227,7 @@ impl Node {
             Some(_) | None => match self.replica.take() {
                 Some((replica, farewell)) => tokio::select! {
                     why = stop => {
-                        // Ask clients to move to other nodes first: the transfer delays writes.
+                        // Move clients to other nodes first: the leadership transfer delays writes.
                         self.listeners.iter().for_each(Listener::drain);
                         stopped_replica = Some(replica);
                         why
@@ -228,6 +235,8 @@ impl Node {
                     end = replica.ended() => {
                         self.services.iter().for_each(Service::close);
                         let replacement = &context.config.member.replacement;
+                        // If the cluster has rejected the store, repair it if possible. Otherwise
+                        // add this binary's advice on replacing a member to the error.
                         let end = match (replica.rejection(), &self.repair, replacement) {
                             (Some((cause, Some(remedy))), Some((repair, cluster)), _) => {
                                 log::error!("{name}: {cause}");
@@ -239,7 +248,7 @@ impl Node {
                         refused = end_if_broken(end, name, &replica, &self.corruption);
                         match &refused {
                             Ok(()) => {
-                                // systemd counts an exit before this as a failure, and restarts.
+                                // systemd counts an exit before READY as a failure, and restarts.
                                 notify_systemd("READY=1");
                                 farewell
                             }
@@ -266,7 +275,7 @@ impl Node {
     }
 
     /// Hands over the leadership of a replica that still runs, and lets the requests in flight
-    /// finish. Without a quorum they cannot, so their clients are told at once.
+    /// finish. Without a quorum they cannot, so their clients get an error immediately.
     async fn finish_requests(&self, replica: Option<Replica>) {
         let context = &self.context;
         let close = async |timeout, idle_time| {

@@ -1,4 +1,10 @@
 //! Starts Raft on a node: its replica and the links to the other replicas.
+//!
+//! `NodeBuilder` calls `start_replica`, which opens the store, starts Raft and its background
+//! tasks, and builds the `Service` that the client APIs use. `actor` is the replica's part of the
+//! node's settings (the *deployment*). With *self-repair*, a replica whose store is corrupt or lost
+//! gets a new one from the cluster. The *repair record* is a file that remembers its cluster and
+//! members for that purpose. A *scrub* rereads the store to find corruption.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -70,6 +76,8 @@ pub async fn start_replica(
     let repair = Repair::new(format!("replica {id}"), &disk.data, flags);
     let open = |disk: &mut NodeDisk| open_store(context, id, disk);
     let (store, mode) = repair.start(disk, open, |error| StartError::ReplicaStore { id, error })?;
+    // `None` means that the store is unusable. `disk` is then an in-memory placeholder, on which
+    // the replica runs until it is repaired.
     let mut store = match store {
         Some(store) => store,
         None => open(disk)?.0,
@@ -78,6 +86,7 @@ pub async fn start_replica(
     let mut settings = Settings {
         self_repair: match (&repair, member.accepts_copies) {
             (Some(_), _) => SelfRepair::On,
+            // Stop on a suspect store, unless the whole cluster was restored from copies.
             (None, true) => SelfRepair::Copies,
             (None, false) => SelfRepair::Off,
         },
@@ -94,6 +103,7 @@ pub async fn start_replica(
     let snapshots = Snapshots::new(cluster.clone(), Blocking::OnThreads);
     let store_cluster = store.cluster();
     let (state, log) = (store.state().clone(), store.log().clone());
+    // The feeds pass applied changes to the v2 and v3 watchers.
     let feed = Feed::attach(context.clone(), &mut store);
     let v3_feed =
         V3Feed::attach(context.clone(), &mut store, feed.activity.clone(), FeedSettings::new(api));
@@ -117,6 +127,7 @@ pub async fn start_replica(
     }
     if let Some(repair) = repair.clone() {
         spawn_background(repair.follow(id, replica.clone(), cluster.clone()));
+        // After a scrub finds corruption, repair only once the others can do without this member.
         let spared = replica.clone();
         let take_turn = async move || spared.can_be_spared().await;
         spawn_background(repair_after_scrubs(context.clone(), disk.corruption.clone(), take_turn));

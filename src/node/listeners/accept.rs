@@ -1,4 +1,7 @@
 //! Accepts sockets within a listener's limits, and hands each to a thread.
+//!
+//! A listener's `Cap` limits its connections and its open sockets. To *displace* a connection or a
+//! TLS handshake is to close it in order to make room for a new one.
 
 use std::collections::VecDeque;
 use std::io;
@@ -90,6 +93,7 @@ pub fn start(
     let task = spawn_background(async move {
         let mut handshakes = Handshakes::for_cap(listener_settings.cap.connections.cap());
         let mut counted_at = Instant::now();
+        // Accepts one socket. Returning early drops the socket, which closes it.
         let mut accept = async || {
             let (socket, peer) = tokio::select! {
                 biased;
@@ -171,7 +175,8 @@ async fn serve_one(
 }
 
 /// The TLS handshakes in progress on all threads. Clients that only connect must not keep others
-/// out, so at the limit the oldest handshake is evicted, from the dominant address if there is one.
+/// out, so at the limit the oldest handshake is evicted. If one address has a large share of them,
+/// its oldest handshake is chosen.
 struct Handshakes {
     in_progress: VecDeque<(IpAddr, oneshot::Sender<()>)>,
     most: usize,

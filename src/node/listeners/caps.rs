@@ -59,6 +59,7 @@ impl<'a> Descriptors<'a> {
                 self.context.clone(),
                 self.connections(),
                 watchers,
+                // `may_borrow`: ordinary connections may use free watcher slots.
                 true,
                 gauge,
             ),
@@ -79,7 +80,9 @@ impl<'a> Descriptors<'a> {
 pub struct Cap {
     pub context: Arc<Context>,
     pub connections: Connections,
+    /// The descriptors that remain after all `CAPS` caps are full.
     spare: usize,
+    /// The open sockets, including those that are being rejected or closed.
     sockets: Arc<AtomicUsize>,
 }
 

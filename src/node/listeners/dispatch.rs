@@ -2,8 +2,9 @@
 //!
 //! A socket passes `ListenerSettings::serve`, `dispatch`, `serve_protocol` and, if the listener has
 //! gRPC, `choose_version`. `Stream::Left` is plain TCP, and `Stream::Right` is TLS. A listener's
-//! *cap* limits its connections. One is *displaced* or *dismissed* when it must close, as for the
-//! sake of a newer one. A client's `Session` counts its usage, and lets an operator disconnect it.
+//! *cap* limits its connections. A connection is *displaced* or *dismissed* when it must close, for
+//! example to make room for a newer one. A client's `Session` counts its usage, and lets an
+//! operator disconnect it.
 
 use std::future::pending;
 use std::io;
@@ -40,8 +41,8 @@ use crate::http::{ChunkedReader, Stream};
 
 /// How long a client may take to send the request headers.
 pub const HEAD_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a client may take for a TLS handshake, and then to begin its first request. After an
-/// outage, thousands do both at once. gRPC's clients give up after this long.
+/// How long a client may take for a TLS handshake, and then to begin its first request. It is long
+/// because thousands connect concurrently after an outage. gRPC's clients give up after this long.
 const TLS_TIMEOUT: Duration = Duration::from_secs(20);
 /// The first bytes of every HTTP/2 connection (RFC 9113 §3.4).
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";

@@ -1,6 +1,10 @@
 //! The listeners of `gryadka-etcd`, the drop-in replacement for etcd. `listen_as_etcd` opens those
 //! of a running member, and `listen_for_bootstrap` the temporary ones of a member without a
 //! cluster.
+//!
+//! An *endpoint* is one address from etcd's `--listen-*` flags, with the kind of traffic that it
+//! serves. A *site* is the `HttpSettings` of one endpoint, and a `Cap` is a connection limit. The
+//! *consensus loop* is the main thread's event loop (`Pool::local`).
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -154,6 +158,8 @@ fn watch_joining(replica: Replica, state: ClientState) -> watch::Receiver<bool> 
     has_joined
 }
 
+/// Keeps `is_alone` true while the replica knows itself as a member, and has heard from no leader
+/// for `ALONE_AFTER`.
 async fn watch_isolation(replica: &Replica, is_alone: &watch::Sender<bool>) -> Infallible {
     let (id, mut since) = (replica.metrics().id, Instant::now());
     loop {

@@ -12,8 +12,9 @@ use config::HostNames;
 use crate::frontend::cross_site::{host, is_an_address};
 use crate::http::ApiError;
 
-/// The whitelist's entry that applies the rule for loopback to every connection. A container
-/// needs it, because it cannot see that its ports are published only on loopback.
+/// A special entry of the operator's host whitelist, which applies `HostRule::Local` to every
+/// connection, and not only to loopback ones. A container needs it, because it cannot see that its
+/// ports are published only on loopback.
 const LOCAL: &str = "local";
 /// Nobody can register a name below these, so no web page has one.
 const PRIVATE_DOMAINS: [&str; 5] = [".internal", ".local", ".localdomain", ".consul", ".svc"];
@@ -22,8 +23,8 @@ const PRIVATE_DOMAINS: [&str; 5] = [".internal", ".local", ".localdomain", ".con
 #[derive(Debug)]
 pub enum HostRule {
     Any,
-    /// These names, and all that no web page can have. Health checks and logins may use any name.
-    /// Unless `is_everywhere`, it applies only to connections that arrive on a loopback address.
+    /// Accepts these names, IP addresses and private domains. Health checks and logins may use any
+    /// name. Unless `is_everywhere`, it applies only to connections to a loopback address.
     Local {
         names: Vec<String>,
         is_everywhere: bool,
@@ -33,8 +34,9 @@ pub enum HostRule {
 }
 
 impl HostRule {
-    /// The rule for a listener. As in etcd, a whitelist restricts only those that serve keys. On
-    /// the others it adds names, so that a list of the clients' names locks out no peer or probe.
+    /// The rule for a listener. As in etcd, a whitelist restricts only the listeners that serve
+    /// keys. On the others it adds names, so that a list of the names that clients use locks out no
+    /// peer or probe.
     pub fn new(names: &HostNames, serves_keys: bool) -> HostRule {
         let HostNames { whitelist, own } = names;
         let lists = |entry: &str| whitelist.iter().any(|it| it == entry);
@@ -74,7 +76,7 @@ impl HostRule {
 }
 
 /// The short names under which Kubernetes resolves the pod `POD.SERVICE.NAMESPACE.svc`, its Service,
-/// and the chart's Service for clients. A sidecar forwards their requests on loopback.
+/// and the Helm chart's Service for clients. A sidecar proxy forwards such requests on loopback.
 fn service_names(host: &str) -> Vec<String> {
     let labels = Vec::from_iter(host.split('.'));
     let [_, service, namespace, "svc", ..] = labels[..] else { return Vec::new() };

@@ -1,5 +1,9 @@
 //! The HTTP/1 server of one listener on one thread. A `HttpSettings` describes what the listener
 //! serves, `build` creates the server, and `Checks::respond` wraps every request.
+//!
+//! A *site* is such an `HttpSettings`. The *gateway* is etcd's v3 API as JSON over HTTP, and its
+//! requests (`is_v3`) bypass the routes. A *users file* is a static list of users, an alternative
+//! to etcd's authentication. The rules on `Host` names protect against DNS rebinding by web pages.
 
 use std::cell::RefCell;
 use std::net::SocketAddr;
@@ -63,6 +67,7 @@ pub enum Routes {
 pub struct HttpSettings {
     pub address: SocketAddr,
     pub routes: Routes,
+    /// Rejects cross-site requests from browsers.
     pub guard: Guard,
     /// Whether its requests count in the metrics.
     pub is_measured: bool,
@@ -163,9 +168,11 @@ impl Checks {
     /// fails later unless its login is valid.
     fn may_use_any_name(&self, request: &ServiceRequest, is_v3: bool) -> bool {
         let (head, has) = (request.head(), |name| request.headers().contains_key(name));
+        // Browsers send `Origin` with every POST, so this request does not come from a web page.
         let is_programs_post = head.method == Method::POST && !has(ORIGIN);
         let (Routes::Clients(_, routes), Some(apis)) = (&self.site.routes, &self.apis) else {
-            // etcd's `member update` can give a member a name that its own settings lack.
+            // This is a peer listener. etcd's `member update` can give a member a host name that
+            // its own settings lack, so the peers of `gryadka-etcd` may POST under any name.
             return is_health_check(&[], head) || is_programs_post && !self.site.names_callers;
         };
         if is_health_check(routes, head) {

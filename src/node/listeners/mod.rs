@@ -12,6 +12,10 @@
 //! | `http1` | the HTTP/1 server and its checks |
 //! | `relay` | forwards non-gRPC requests from HTTP/2 to that server |
 //! | `etcd`, `hosts` | the listeners of `gryadka-etcd` |
+//!
+//! `gryadka-etcd` is the drop-in replacement for etcd. The *consensus loop* is the main thread's
+//! event loop, and a `Pool` holds the threads that serve connections. A *site* is the
+//! `HttpSettings` of one listener, and its *gateway* is etcd's v3 API as JSON over HTTP.
 
 mod accept;
 mod caps;
@@ -53,8 +57,7 @@ use crate::{grpc, redis};
 
 const BACKLOG: u32 = 1024;
 
-/// Opens the peer listener, if the deployment has one. It runs on the consensus loop, which is the
-/// main thread's event loop.
+/// Opens the peer listener, if the deployment has one. It runs on the consensus loop.
 pub fn listen_for_peers(
     context: &Arc<Context>,
     security: &Security,
@@ -79,6 +82,7 @@ pub fn listen_for_peers(
         }
     }));
     let tls = security.tls.clone().map(|tls| (tls, Callers::Certified));
+    // `false`: this listener serves no keys, so a host whitelist only adds names to it.
     let hosts = HostRule::new(&context.config.listeners.hosts, false);
     let site = HttpSettings::new(address, tls.is_some(), hosts, routes);
     let listener_settings =

@@ -46,7 +46,7 @@ pub struct Relay {
     pub http1: Http1,
     pub cap: Cap,
     pub peer: IpAddr,
-    /// The fallback host, for a request whose original `:authority` was overwritten.
+    /// The fallback host. The gRPC transport blanks an `:authority` that h2 would reject.
     pub host: String,
     pub certificates: Vec<CertificateDer<'static>>,
 }
@@ -59,6 +59,8 @@ impl Relay {
         mut response: SendResponse<Bytes>,
         connection: &Connection,
     ) -> io::Result<()> {
+        // Count both sockets of the pair against the listener's limit. This task uses the `near`
+        // one, and the HTTP/1 server uses the `far` one.
         let (Some(_own), Some(counted)) = (self.cap.count_socket(), self.cap.count_socket()) else {
             response.send_reset(Reason::REFUSED_STREAM);
             return Ok(());

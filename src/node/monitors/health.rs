@@ -1,6 +1,9 @@
 //! Reports a node's health in its log and to systemd. While the node waits for a restore, it also
 //! looks for a *survivor*: a peer that still has another cluster's data, which may be newer than
 //! any backup.
+//!
+//! A node waits for a restore if it was started with `--await-restore`: it bootstraps an empty
+//! cluster, which blocks clients until a backup has been loaded.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -68,6 +71,7 @@ impl HealthWatch {
         }
     }
 
+    /// Collects the facts from which `SystemdReports` decides whether the start has succeeded.
     async fn describe_start(&self, inquirer: &DiscoveryClient) -> Start {
         let state = &self.state;
         // Check only the quorum: a start succeeds even while a restore blocks clients.
@@ -83,6 +87,7 @@ impl HealthWatch {
         let v3 = state.service.v3().expect("a node without acceptors serves through its replica");
         let replica = v3.replica();
         let peers = survey_replicas(inquirer, replica).await;
+        // `Emptied` means that the store is new, and replaces one that was lost or set aside.
         let has_data = !matches!(replica.doubt(), Some((DistrustReason::Emptied, _)));
         // Only a voter expects calls: voters probe each other, but only a leader calls a learner.
         let is_voter = !replica.state().members().is_learner(v3.member_id());

@@ -1,6 +1,9 @@
 //! The tasks that look after a node's memory. They return freed memory to the system, measure the
 //! node's data, and warn when memory is low. They also ask the other voters for their free memory
 //! whenever the accountant needs that to decide whether to accept new data.
+//!
+//! The *accountant* tracks the node's memory and disk usage, and admits or rejects clients' writes.
+//! *Voters* are Raft's voters or CASPaxos's acceptors.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -126,6 +129,7 @@ impl MemoryWatch {
     fn warn(&self, warned: &mut Option<Warned>) {
         let node = &self.voters.deployment.node;
         let Some(memory) = self.context.accountant.describe() else { return };
+        // The compaction mode `fit` discards v3 history to make room; the other modes keep it.
         let keeps_history =
             self.voters.services.iter().filter_map(Service::v3).any(|v3| !v3.fits_history());
         let Some(warning) = memory.warning(keeps_history) else {
@@ -158,6 +162,7 @@ async fn release_promptly(replica: Replica) {
     let started_at = Instant::now();
     loop {
         let v3 = replica.state().v3_status();
+        // A compaction is in progress until the old versions have been reclaimed.
         if started_at.elapsed() < SETTLING_TIME || v3.reclaimed < v3.compacted {
             release_freed_memory();
         }
@@ -167,6 +172,7 @@ async fn release_promptly(replica: Replica) {
 
 /// The warnings logged since the latest reminder, or since the shortage last became worse.
 struct Warned {
+    /// 0 if memory is low, 1 if the heaviest writers are rejected, and 2 if memory is full.
     severity: u8,
     causes: BTreeSet<Option<String>>,
     logged_at: Instant,

@@ -1,4 +1,8 @@
 //! Finds out which of a member's peers are running, and which cluster each belongs to.
+//!
+//! A starting node uses this to report its progress, and to explain why it has no quorum. A peer
+//! that does not respond to a call is probed further, to tell a stopped process from a network
+//! problem or a rejection.
 
 use std::io::ErrorKind::ConnectionRefused;
 
@@ -67,9 +71,10 @@ pub async fn survey_acceptors(
     Start { cluster, peers: join_all(peers).await, ..Start::default() }
 }
 
-/// Probes a peer listener without a consensus call. Only `gryadka-etcd` responds to this, even
-/// before it has a cluster. For other peers, the probe shows why calls fail. `me` describes this
-/// member if it has no cluster yet.
+/// Probes a peer listener by asking for its bootstrap status. Only `gryadka-etcd`, the drop-in
+/// replacement for etcd, responds to this, even before it has a cluster. For other peers, the probe
+/// shows why calls fail. `me` describes this member if it has no cluster yet, so that a peer with
+/// conflicting bootstrap settings is reported as rejecting it.
 pub async fn probe_peer(
     inquirer: &DiscoveryClient,
     url: &HttpUrl,

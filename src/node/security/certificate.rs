@@ -1,4 +1,8 @@
 //! Checks that a node's certificate has the usages and host names that its deployment needs.
+//!
+//! The *deployment* is the node's settings. A `Purpose` is the usage that is needed: `Client` only
+//! calls nodes, `Server` only serves clients, and `Peer` both calls and serves other nodes. A
+//! replica that starts as the only member may use a `Server` certificate until it gains members.
 
 use std::net::IpAddr;
 
@@ -33,7 +37,8 @@ pub fn purpose(deployment: &Deployment) -> Purpose {
 pub fn node_names(deployment: &Deployment) -> Vec<String> {
     let Deployment { cluster, node, peers, clients, actors, .. } = deployment;
     let mut names: Vec<_> = peers.keys().chain(clients.keys()).chain([node]).cloned().collect();
-    // Members started from a command line are named by program and id.
+    // `raftkv` is the cluster name of members that are configured by flags, not by a file. Such a
+    // member is named after its binary and its ID.
     if let ("raftkv", Some(raft)) = (cluster.as_str(), &actors.raft) {
         for program in ["raftkvd", "raftexample"] {
             names.extend(raft.members.keys().map(|id| format!("{program}-{id}")));
@@ -42,7 +47,7 @@ pub fn node_names(deployment: &Deployment) -> Vec<String> {
     names
 }
 
-/// Verifies the certificate for a node called `name`, now and on every reload.
+/// Verifies the certificate for a node called `name`, now and on every reload. Returns warnings.
 ///
 /// If the certificate lacks an advertised host that peers do not dial, that is only a warning:
 /// clients may use a name that the deployment does not know. A node with peers rejects a renewal

@@ -1,5 +1,9 @@
 //! A node's certificates and users. Both can be replaced while it runs: it reloads certificates when
 //! their files change (`renewal`), and both on SIGHUP.
+//!
+//! The *deployment* is the node's settings, and the *users file* that it names lists users and
+//! their roles. Both nodes and users may authenticate with certificates, so the TLS layer is given
+//! their names to tell them apart.
 
 mod certificate;
 mod renewal;
@@ -78,7 +82,8 @@ fn unusable(error: impl ToString) -> StartError {
 }
 
 impl Security {
-    /// For `gryadka-etcd`, which has no users file, and whose settings hold its certificates.
+    /// Returns an empty `Security` for `gryadka-etcd`, the drop-in replacement for etcd. It has no
+    /// users file, and its certificates are in the context's settings.
     pub fn for_endpoints(context: &Arc<Context>) -> Security {
         Security {
             context: context.clone(),

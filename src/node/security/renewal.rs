@@ -1,4 +1,8 @@
 //! Reloads a node's certificates, and reports their expiry and the files that it cannot use.
+//!
+//! `Security::reload_at` calls `pause` and `reload` in a loop. Most binaries have one certificate
+//! for all purposes. `gryadka-etcd`, the drop-in replacement for etcd, has one for clients and one
+//! for peers.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, LazyLock};
@@ -33,10 +37,10 @@ const RELOAD_INTERVAL: Duration = Duration::from_millis(500);
 /// All certificates of a node.
 pub struct Renewals {
     context: Arc<Context>,
-    /// Each with the word by which the log calls it.
+    /// Each set of certificates, with its prefix in log messages.
     all: Vec<(&'static str, Tls)>,
     replica: Option<Replica>,
-    /// The host at which peers call a member of `gryadka-etcd`, as its certificates were last told.
+    /// The host at which peers call this member, as last passed to `Tls::expect_peers`.
     peer_host: Option<String>,
     /// When the expiry is next reported.
     due: Option<SystemTime>,
@@ -72,6 +76,7 @@ impl Renewals {
             match spawn_blocking(reload).await {
                 Ok(Some(Ok(()))) => {
                     log::info!("{node}: reloaded the {name}certificates");
+                    // Report the new expiry immediately.
                     self.due = Some(SystemTime::UNIX_EPOCH);
                 }
                 Ok(Some(Err(error))) => {
@@ -103,7 +108,7 @@ impl Renewals {
         Some(())
     }
 
-    /// Returns the certificates that expire first, and when.
+    /// Updates the expiry metrics. Returns the earliest expiry, and the certificates that have it.
     fn update_metrics(&self) -> Option<(SystemTime, &Tls)> {
         let seconds = |time: SystemTime| {
             time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs().cast_signed()
@@ -124,6 +129,7 @@ impl Renewals {
             None => log::info!("{node}: the certificate is valid until {date}"),
             Some(warning) => log::warn!("{node}: {warning}"),
         }
+        // Report next when the warning period begins, then hourly, and just after the expiry.
         let (now, expired) = (SystemTime::now(), end + Duration::from_secs(1));
         let regular = (now + WARNING_INTERVAL).max(end - WARNING_TIME);
         self.due = Some(if now < expired { regular.min(expired) } else { regular });

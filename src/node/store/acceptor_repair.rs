@@ -5,6 +5,9 @@
 //! Otherwise `MonitoredStore` wraps the store. It rejects calls that would create a second cluster,
 //! keeps `repair.json` current, and reports suspected corruption and a lack of space in its status
 //! replies.
+//!
+//! `repair.json` is the *repair record*: a file outside the store that remembers the acceptor's
+//! cluster, and how far a repair has come. A *nonce* is a random number that identifies a store.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -33,6 +36,7 @@ pub struct CorruptStore(pub Repair, pub Nonce);
 impl AcceptorStore for CorruptStore {
     fn serve(&mut self, calls: &[Call]) -> Result<Vec<Reply>, StoreError> {
         let held = self.0.record().cluster;
+        // `substitute` returns `None` only for a valid request to wipe the store.
         let reply = |call| {
             substitute(held, self.1, call)
                 .unwrap_or_else(|| self.0.restart_after(Response::QuorumConfirmed(None)))
@@ -95,7 +99,7 @@ impl MonitoredStore {
     }
 
     /// Reports whether tombstones threaten the node's memory or disk. A tombstone takes about as
-    /// much of one as of the other.
+    /// much memory as disk space.
     fn note_space(&self, status: &mut AcceptorStatus) {
         let account = self.context.accountant.account();
         let (tombstone_bytes, disk) = (account.tombstone_bytes(), account.disk);
@@ -108,6 +112,7 @@ impl MonitoredStore {
         }
     }
 
+    /// Updates the repair record once per epoch, if the acceptor serves and no repair is running.
     fn record(&mut self) -> Option<()> {
         let (repair, membership) = (self.repair.as_ref()?, self.store.inner().membership());
         let epoch = membership.fence.configuration.as_ref()?.epoch;
@@ -132,6 +137,8 @@ impl AcceptorStore for MonitoredStore {
             let Reply::Status(status) = reply else { continue };
             self.note_space(status);
             if self.repair.is_some() && is_suspect(&self.context) {
+                // A marker key in `known` tells proposers that a scrub (a check of the whole store)
+                // is running or has found corruption.
                 status.known.insert(SUSPECT.into(), Default::default());
             }
         }

@@ -1,6 +1,12 @@
 //! Opens and self-repairs a node's store. Given the latest event (a `Response`) and the repair
 //! record (`repair.json`), the [planner](identity::start) returns actions such as opening
 //! the store, moving it aside or restarting the process. `Repair` executes them.
+//!
+//! A member cannot replace its store while it runs, so a repair spans restarts, and the record
+//! tracks its progress. A member with a corrupt store first runs on an in-memory placeholder
+//! (`Mode::StandIn`). Once the others confirm that they have a quorum without it, it *sets* the
+//! store *aside* in a subdirectory, and rejoins with an empty one. It is *whole* again when it
+//! counts towards quorums.
 
 use std::collections::BTreeMap;
 use std::env;
@@ -61,6 +67,8 @@ impl Repair {
         open: impl Fn(&mut NodeDisk) -> Result<(Store, bool), StartError>,
         unopened: impl Fn(OpenError) -> StartError,
     ) -> Result<(Option<Store>, Mode), StartError> {
+        // This initial error applies if the plan neither verifies nor opens the store, because the
+        // record says that it has diverged.
         let (directory, why) = (
             disk.directory().display().to_string(),
             "its state differs from that of the others".into(),
@@ -223,8 +231,9 @@ impl Repair {
     fn guard(&self, disk: Disk, corruption: &CorruptionHandler) {
         let repair = self.clone();
         corruption.set_repair(move |is_certain| {
-            // A scrub misses deleted files too. A restart would then lose what may be the only
-            // copy.
+            // Do not repair a store whose files were deleted or moved, which a scrub (a check of
+            // all files) also reports as corruption. A restart would close the open files, which
+            // may be the only copy.
             let is_displaced = matches!(disk.log().is_in_place(), Ok(false));
             if !is_displaced && (is_certain || disk.log().is_damaged()) {
                 repair.handle(Response::Corrupt);
@@ -256,7 +265,8 @@ impl Repair {
         }
     }
 
-    /// Records that this member is healthy and counts towards the cluster's quorums.
+    /// Records that this member is healthy and counts towards the cluster's quorums. `was_admitted`
+    /// says that a Raft leader has just admitted its new store.
     pub fn note_whole(
         &self,
         cluster: ClusterId,

@@ -1,6 +1,9 @@
 //! Saves [safety copies](caspaxos::repair::safety_copy): backups of an acceptor's data, taken
 //! before a repair or a recovery from copies changes it, so that the operator can roll back. An
 //! embedded store is copied as a data directory, and a Redis server as a file of commands.
+//!
+//! A *resumption* is such a recovery: the cluster restarts from old copies of its acceptors'
+//! stores. `SafetyCopyStore`, which wraps an acceptor's store, calls `save` when a copy is due.
 
 use std::error::Error;
 use std::fs;
