@@ -1,4 +1,6 @@
-//! Injects network and node faults into a running cluster.
+//! Injects network and node faults into a running cluster, for `gryadkactl chaos` and the
+//! dashboard. An `Operator` is an HTTP client for one node's admin listener. Its error is `Refused`
+//! if the node rejected the request, and `Silent` if there was no usable response.
 //!
 //! Every node holds the whole connection matrix: the drop rate and delay for each pair of nodes. A
 //! change starts from the newest matrix on any node, and is sent to all nodes with a higher

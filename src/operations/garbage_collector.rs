@@ -9,6 +9,11 @@
 //! A *tombstone* is the register of a deleted key. A *watermark* is a lower bound on the ballots
 //! that acceptors serve, so a tombstone with a lower ballot is older than the watermark. A *sweep*
 //! removes the tombstones that are old enough.
+//!
+//! A tombstone is kept for at least the *retention* period (`retain_ms`). A *fence* is an
+//! acceptor's record of the lowest configuration and collection number (*age*) that it serves, and
+//! each watermark raises the age. `keep_raising` and `keep_sweeping` run concurrently, and share
+//! `Progress`.
 
 use std::cell::{Cell, RefCell};
 use std::sync::{Arc, Mutex};
@@ -168,6 +173,7 @@ impl Collector {
             return Ok(());
         }
         turn.age = turn.age.max(Some(newest.age.next_in(newest.epoch)));
+        // Set the watermark well above the highest ballot seen, to cover unseen ballots too.
         let seen = progress.highest.get().max(newest.floor);
         let floor = TombstoneFloor { counter: seen.counter.saturating_add(WATERMARK_LEAP), ..seen };
         let raised = self.acceptors.raise_watermark(floor, self.retain(), STEP_TIMEOUT).await;
@@ -178,7 +184,8 @@ impl Collector {
         Ok(())
     }
 
-    /// Updates the backlog from the acceptors that respond. Fails unless all of them serve.
+    /// Updates the backlog (the number of tombstones) from the acceptors that respond. Fails unless
+    /// all of them serve, because a tombstone must be removed from all of them.
     async fn look(&self, progress: &Progress) -> Result<Vec<(AcceptorId, AcceptorStatus)>, String> {
         let statuses = self.acceptors.statuses().await;
         let dead = statuses.iter().filter_map(|(_, status)| Some(status.as_ref()?.dead));
@@ -190,6 +197,7 @@ impl Collector {
         }
         let obstacle = self.obstacle(&statuses);
         let serving = Vec::from_iter(statuses.into_iter().filter_map(|(id, it)| Some((id, it?))));
+        // An acceptor is *crowded* if tombstones threaten its memory or disk space.
         let is_urgent = serving.iter().any(|(_, status)| status.is_crowded());
         let retention = || format!("they are kept for {:?} (collection.retain_ms)", self.retain());
         let cause = is_urgent.then(|| obstacle.clone().unwrap_or_else(retention));

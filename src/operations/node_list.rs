@@ -1,7 +1,9 @@
 //! Keeps the list of a CASPaxos cluster's nodes current while its acceptors change.
 //!
-//! The deployment file supplies the nodes that it names, because only its author knows how clients
-//! reach them through a NAT. The node of an acceptor that was added later is asked for its address.
+//! The deployment file (the node's settings) supplies the nodes that it names, because only its
+//! author knows how clients reach them through a NAT. The node of an *unlisted* acceptor, which was
+//! added later, is asked for its address. Its reply is an *introduction*, which the `AddressBook`
+//! keeps. `/v2/members` and Redis's Sentinel commands pass the list on to clients.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

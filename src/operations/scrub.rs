@@ -1,5 +1,8 @@
 //! Finds corruption before a client's read does. A *scrub* rereads and verifies the store's files.
 //! A *comparison* checks that the Raft members have the same state at one index of the Raft log.
+//!
+//! The node runs the looping functions here as background tasks. `v3` is the handle to its Raft
+//! replica and v3 API, and is `None` on CASPaxos.
 
 use std::sync::Arc;
 use std::sync::Mutex;
@@ -116,8 +119,8 @@ pub(crate) async fn repeat(
     }
 }
 
-/// Starts a repair once a scrub has found corruption and `take_turn` allows it. The member keeps
-/// serving until then.
+/// Starts a repair once a scrub has found corruption, and `take_turn` says that the other members
+/// can do without this one. The member keeps serving until then.
 pub(crate) async fn repair_after_scrubs(
     context: Arc<Context>,
     corruption: CorruptionHandler,
@@ -130,6 +133,7 @@ pub(crate) async fn repair_after_scrubs(
         let was_found = std::mem::replace(&mut is_found, latest(&context).has_found_damage);
         if was_found && is_found {
             if take_turn().await {
+                // `true`: the corruption is certain. If a repair starts, the process restarts.
                 corruption.repair_if_corrupt(true);
             }
             warning.say(&"the damaged store serves until intact members can do without it");

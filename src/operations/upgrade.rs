@@ -1,5 +1,8 @@
 //! Reads and raises two cluster-wide numbers, on either protocol: the feature level, which says
 //! which data formats are in use, and the index floor, which the index of any later change exceeds.
+//!
+//! An operator raises the feature level after a rolling upgrade, and older releases cannot rejoin
+//! afterwards. A restore raises the index floor, so that no index is issued twice.
 
 use caspaxos::{Configuration, ReconfigurationError};
 use futures::future::join_all;
@@ -46,6 +49,8 @@ impl Upgrader<'_> {
 
     /// Returns the cluster's change index, confirmed by a quorum. A new key gets a higher index.
     pub async fn index(&self) -> Result<u64, RequestError> {
+        // Reading a key that no client can write costs one quorum round, which also brings this
+        // node's feature level up to date.
         let absent = Key::try_from("\0absent").expect("a constant");
         let Some(acceptors) = self.acceptors else {
             let index = self.service.submit(absent.clone(), Command::Get).await?.index;
@@ -60,6 +65,7 @@ impl Upgrader<'_> {
             return Ok(self.service.submit(absent, Command::Get).await?.index);
         };
         let timeout = self.service.context().timeout();
+        // On CASPaxos, an absent key reports the highest index of any garbage-collected key.
         let collected = acceptors.submit(absent, Command::Get, timeout).await?.index;
         Ok(collected.max(acceptors.configuration().index_floor()))
     }

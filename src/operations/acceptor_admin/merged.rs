@@ -1,4 +1,8 @@
 //! Merges the acceptors' pages of one key listing, keeping the newest version of each key.
+//!
+//! Listings and rescans send one request to the CASPaxos acceptors, and add each reply here until a
+//! prepare quorum has replied. A *register* is one key's state at an acceptor. *Reserved* keys hold
+//! the cluster's own data, and are hidden from clients.
 
 use caspaxos::{AcceptorId, Annotation, Configuration, Lease, ListEntry, ListPage};
 use kv::Key;
@@ -7,17 +11,20 @@ use kv::Key;
 pub struct Scanned {
     pub from: AcceptorId,
     pub page: ListPage,
-    /// Extra data, such as the TTL, for each entry of the page. Empty at feature level 1.
+    /// Extra data, such as the TTL, for each entry of the page. Empty if the request was a plain
+    /// listing, which is all that a cluster at the oldest format version supports.
     pub annotations: Vec<Option<Annotation>>,
 }
 
 /// The version of a key with the highest ballot.
 pub struct Newest {
     pub entry: ListEntry,
+    /// The key's TTL.
     pub lease: Option<Lease>,
-    /// Whether an accept quorum holds this version, so that it needs no further read (rule 10 of
-    /// `caspaxos`).
+    /// Whether an accept quorum holds this version. Once a prepare quorum has replied, such a
+    /// version is committed and no newer one is, so the key needs no further read.
     pub is_chosen: bool,
+    /// How many acceptors of the accept list have reported this version.
     votes: usize,
 }
 
@@ -57,6 +64,7 @@ impl<'a> Merged<'a> {
             }
             is_same_key
         });
+        // Drop the keys after `end`: an acceptor whose page ends earlier may have a newer version.
         self.registers.retain_mut(|register| {
             register.is_chosen = register.votes >= accept.size;
             let key = &register.entry.key;

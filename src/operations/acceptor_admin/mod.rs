@@ -5,6 +5,10 @@
 //! A *rescan* reads every key through the proposer, which leaves each value on a quorum of the
 //! current acceptors. An acceptor's *fence* is the lowest configuration number (epoch) and garbage
 //! collection number (age) that it serves; it rejects calls that carry lower ones.
+//!
+//! The proposer is split into *shards*, actors that partition the keys. The *deployment file* holds
+//! the node's settings, including the initial acceptors. *Reserved* keys hold the cluster's own
+//! data.
 
 mod deployment_drift;
 mod merged;
@@ -327,8 +331,9 @@ impl AcceptorAdmin {
             after = registers.last().map(|it| it.entry.key.clone());
         }
         let rescanned = registers.len();
-        // Reading a value that an accept quorum has listed would change nothing (rule 10), and no
-        // other acceptor needs such a tombstone. Skipping them lets collection resume much sooner.
+        // Skip values that an accept quorum already holds, since reading them would change nothing.
+        // `rewrites` still sends the live ones to all acceptors, but no acceptor needs such a
+        // tombstone. Skipping those lets garbage collection resume much sooner.
         registers.retain(|it| !it.is_chosen || (self.rewrites && it.entry.record.is_live()));
         self.read_all(registers.into_iter().map(|it| it.entry.key).collect()).await?;
         let config_version = self.configuration().epoch;
@@ -445,6 +450,8 @@ impl AcceptorAdmin {
         }
     }
 
+    /// Calls an acceptor once. The timeout is extended while a large transfer to or from it is
+    /// advancing, up to `MAX_TRANSFER_TIME`.
     async fn ask_once(
         &self,
         to: AcceptorId,

@@ -1,4 +1,9 @@
 //! Walks over the live keys, page by page, for listings, backups and recursive deletes.
+//!
+//! As in etcd's v2 API, a `Node` is a key or a directory. Each page merges the listings of a
+//! prepare quorum of CASPaxos acceptors. A key's newest version `is_chosen` if an accept quorum has
+//! listed it. Otherwise it may be uncommitted, and only a read through the proposer decides its
+//! value.
 
 use std::time::Duration;
 
@@ -70,6 +75,7 @@ impl AcceptorAdmin {
         let (prefix, began) = (request.prefix(), Instant::now());
         let (mut page, mut scanned) = (PageBuilder::new(request, None), None);
         while !page.is_full() {
+            // Appending the highest character skips the keys below a subdirectory.
             let (mut after, skips_contents) = page.position();
             after.extend(skips_contents.then_some(char::MAX));
             let after = Key::try_from(&after[..after.floor_char_boundary(Key::MAX_BYTES)]).ok();
@@ -120,6 +126,7 @@ impl AcceptorAdmin {
         configuration: &'a Configuration,
         request: ListRequest,
     ) -> Option<Merged<'a>> {
+        // `Scan` also returns TTLs. A cluster at the oldest format version has only `List`.
         let request = match configuration.feature_level() > FeatureLevel::BASE {
             true => Request::Observe(Observe::Scan(Coverage::All, request)),
             false => Request::List(request),

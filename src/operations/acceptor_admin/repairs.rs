@@ -2,6 +2,17 @@
 //!
 //! Every proposer with self-repair polls the acceptors. The proposer that made the latest step
 //! continues, and the others take over if the repair makes no progress for a while.
+//!
+//! `Repairer` decides what to do, and this file does the I/O. A repair removes the *target*
+//! acceptor from the configuration, wipes it, readmits it and refills it. These terms recur:
+//!
+//! - A *step* changes the configuration, and raises its number, the *epoch*. `now` is the current
+//!   configuration.
+//! - A *rescan* reads or rewrites every key, so that the current acceptors hold it.
+//! - A store is *torn* if it has discarded an incomplete last write.
+//! - A *resumption* restarts the cluster from the newest values on all acceptors, when too many
+//!   stores are torn or stale to repair them one by one.
+//! - A *safety copy* is a backup that is saved before a repair changes a store.
 
 use std::time::{Duration, Instant};
 
@@ -130,6 +141,7 @@ impl AcceptorAdmin {
         }
     }
 
+    /// Stops the proposer's rounds while the repair needs an operator, and resumes them otherwise.
     fn halt_if_due(&self, next: &Next) {
         let reason = if let Next::Halt(why) = next { Some(why) } else { None };
         self.shards.iter().for_each(|shard| shard.do_send(Halt(reason.cloned())));
@@ -170,6 +182,7 @@ impl AcceptorAdmin {
         // Check the configuration too: the repair may have begun or ended since the last poll.
         let now = self.configuration();
         match now.repairing() {
+            // Keep only the report of a repair that is waiting, and has no target yet.
             None => surveyed.filter(|it| it.acceptor == Some(None)),
             Some(_) => surveyed.or_else(|| describe(&now, &Next::Nothing, None, 0)),
         }

@@ -1,5 +1,10 @@
 //! The keys of a CASPaxos cluster, for the v2 and Redis APIs. An operation on one key goes to the
 //! proposer shard that owns it. Recursive deletes and restores work key by key, and are not atomic.
+//!
+//! *Shards* are the actors among which a node's proposer partitions the keys. An `Admission` is a
+//! request's permit under the node's load limits. `Failure::Refused` means that the cluster could
+//! not serve a request, and `Failure::Rejected` that the state of the keys does not permit it.
+//! Reads are always linearizable, so the `Consistency` arguments are ignored.
 
 #[cfg(test)]
 mod tests;
@@ -40,7 +45,9 @@ const CONCURRENT_LOADS: usize = 512;
 #[derive(Clone)]
 pub struct ProposerKeyspace {
     acceptors: AcceptorAdmin,
+    /// Each shard's queue for commands from other threads.
     handoffs: Arc<[Handoff<Submit>]>,
+    /// The state that the first shard shares with other threads, such as TTL counts.
     published: Arc<Published>,
 }
 
@@ -51,6 +58,7 @@ impl ProposerKeyspace {
         let settings = ObserverSettings {
             // Add no drift margin here, because the proposer's clock already allows for drift.
             drift_ppm: 0,
+            // Only then does the first shard hear of all writes. Otherwise it has to poll.
             is_notified: own_acceptor.is_some() && shards.len() == 1,
             ..ObserverSettings::default()
         };
@@ -83,6 +91,7 @@ impl ProposerKeyspace {
             },
             Err(failure) => Err(failure),
         };
+        // If any key below the name was deleted, report the deletion of a directory.
         match (result, highest_index) {
             (result, None) => result,
             (Err(Failure::Refused(why)), Some(_)) => {
