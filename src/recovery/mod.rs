@@ -1,5 +1,11 @@
 //! Disaster recovery: bootstraps a new cluster from one node's data, after a majority of the
 //! previous cluster is permanently lost.
+//!
+//! `gryadkactl recover` and the servers' recovery flags call `recover` while the node is stopped.
+//! The *deployment* is the node's settings, and its *roles* are a CASPaxos acceptor, a Raft replica
+//! or both. Clients use indices and revisions as fencing tokens, and the lost nodes may have issued
+//! higher ones than this node knows. So the new cluster continues above a *floor*, which comes from
+//! the clock and from the *bump*, the number that the operator wants skipped.
 
 pub mod rebuild;
 
@@ -84,7 +90,8 @@ pub fn recover(
         warning.take().or(of_v2).or(of_v3).into_iter().for_each(&warn);
         let (revision, skip) = match bump {
             _ if bump.count() == 0 => (None, 0),
-            // Only a relative skip counts the writes of the log that are not applied yet.
+            // The v3 revision continues `skip` above both `revision` and the Raft log's writes. So
+            // pass the count as `skip`, since `highest` omits the entries not applied yet.
             Bump::Exactly(count) => (Some(highest), count as i64),
             Bump::AtLeast(_) => (Some(revision), 1),
         };
