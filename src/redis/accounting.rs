@@ -1,4 +1,7 @@
 //! Records each Redis command for its client, for `SLOWLOG` and for the audit log.
+//!
+//! A Redis key is stored in a *register*, one key of the cluster, whose name encodes the Redis key
+//! and its database number. The functions of `clients` act on the current connection's session.
 
 use std::cell::Cell;
 use std::sync::{Arc, Mutex};
@@ -22,6 +25,7 @@ pub struct Subject {
     register: Option<Key>,
     /// `None` if the command only reads, or is already in the audit log.
     action: Cell<Option<Action>>,
+    /// Receives what a write really did to its key. It is set only if the audit log is on.
     observer: Option<Observer>,
 }
 
@@ -86,6 +90,7 @@ impl Drop for Subject {
     }
 }
 
+/// One connection's handle for recording its commands.
 pub(super) struct Accounting {
     context: Arc<Context>,
     session: Arc<Session>,

@@ -1,5 +1,9 @@
 //! Sentinel's discovery protocol. Every node poses as a Sentinel that monitors one master, the node
 //! itself, and knows the other nodes as Sentinels.
+//!
+//! Any node with a quorum can serve writes, so this lets Sentinel-aware clients fail over between
+//! nodes. `confirm_registers` says whether this node can serve Redis keys. `via` is the client's
+//! connection, which decides the host that is announced to it.
 
 use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};

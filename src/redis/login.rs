@@ -1,6 +1,9 @@
 //! Authenticates Redis clients, and decides which keys they may use.
 //!
-//! Rights are looked up for every command, so a reload of the users applies to open connections.
+//! Users come from the node's users file. Each has a role, a token (its password) or a certificate,
+//! and optionally a key prefix. Rights are looked up for every command, so a reload of the file
+//! applies to open connections. A *register* is the cluster's key in which a Redis key is stored;
+//! the v2 API can reach it too.
 
 use config::{Role, Token, User, Users};
 use kv::Key;

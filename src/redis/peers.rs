@@ -1,7 +1,9 @@
-//! Tracks the other nodes that serve Redis clients, for the commands with which clients find nodes.
+//! Tracks the other nodes that serve Redis clients. Each node poses as a Redis Sentinel, so that
+//! clients can find the other nodes and fail over to them.
 //!
-//! A node asks their client listeners where they serve Redis. While it has subscribers, it also
-//! checks their health, and offers itself in place of one that is down.
+//! A node polls the others' `GET /version` to learn where they serve Redis. While clients subscribe
+//! to its Sentinel announcements, it also checks the others' health, and announces itself as the
+//! new master in place of one that is down.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -145,6 +147,7 @@ impl Peers {
         let mut failures = 0;
         let mut is_announced = false;
         loop {
+            // The certificates have been reloaded, so reconnect with the new ones.
             if generation != tls_generation() {
                 generation = tls_generation();
                 client = new_client(&destination);

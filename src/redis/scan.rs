@@ -1,7 +1,9 @@
 //! `SCAN` and `DBSIZE`, from the pages of a directory listing.
 //!
+//! Each Redis database is a directory of *registers*, the cluster's keys that hold the Redis keys.
 //! A page continues after a key name, but clients need a numeric cursor. So the node maps its
-//! latest cursors to names. At the limit it evicts the oldest, preferably of a client with many.
+//! latest cursors to names. At the limit it evicts the oldest cursor, preferring the clients that
+//! hold the most (the `DominantGroup`).
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};

@@ -2,6 +2,10 @@
 //!
 //! Many clients write a whole pipeline before they read anything. So reading continues while
 //! replies are unsent, for as long as the budget has room for them.
+//!
+//! Up to `SMALL_BYTES` of input or output need no reservation. Anything larger reserves memory from
+//! one of the node's budgets: `requests`, `read_responses`, or `backlog` while it waits for the
+//! latter.
 
 use std::future::poll_fn;
 use std::io;
@@ -195,7 +199,8 @@ impl Socket {
         Ok(())
     }
 
-    /// Waits until another reply may be buffered.
+    /// Waits until another reply may be buffered. Without `may_reserve`, as before a login, a large
+    /// buffer is flushed instead of being counted against the budget.
     pub async fn make_room(&mut self, may_reserve: bool) -> io::Result<()> {
         if self.output.len() <= SMALL_BYTES {
             return Ok(());
@@ -256,6 +261,7 @@ impl Socket {
         if self.needs_flush {
             ready!(Pin::new(&mut self.stream).poll_flush(context))?;
             self.needs_flush = false;
+            // Free a buffer that has grown large, so that an idle connection holds little.
             if self.output.try_reclaim(4 * SMALL_BYTES) || self.peak_output_bytes > 0 {
                 (self.output, self.peak_output_bytes) = (BytesMut::new(), 0);
                 self.reply_memory.shrink_to(0);

@@ -1,4 +1,9 @@
 //! Runs the commands that concern the connection or the node, and records all outcomes.
+//!
+//! The connection's `Session` parses each command into a `Task`, and `perform` runs it. Commands on
+//! keys join the pipeline, and the others wait until it is empty. A *register* is the cluster's key
+//! in which a Redis key is stored, and `serves_registers` says whether this node can serve them.
+//! The last argument of `push` says whether the command may have written.
 
 use std::io;
 use std::time::{Duration, Instant};
@@ -72,6 +77,8 @@ impl Client {
             Task::Inspect(inspection) => {
                 match self.with_user(|user| user.role == Role::Admin && user.keys.is_none()) {
                     Ok(is_admin) => {
+                        // `None` means that there is no users file, so every client sees
+                        // everything.
                         let limited = self.login.as_ref().filter(|_| is_admin == Some(false));
                         let context = self.server.api.service.context();
                         inspection::run(context, inspection, limited.map(Login::name))
@@ -83,6 +90,7 @@ impl Client {
             Task::Watch(request) => self.watch(request).await,
             Task::Scan(scan) => self.list("scan", scan).await,
             Task::Count(scan) => self.list("dbsize", scan).await,
+            // The client has changed its subscriptions to Sentinel's announcements.
             Task::Push(confirmations) => {
                 self.socket.push_messages(confirmations, self.session.protocol());
                 let earlier = self.announcements.take();

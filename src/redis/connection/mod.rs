@@ -3,6 +3,10 @@
 //! where consecutive ones on the same key form a *group* that commits as one request. When the
 //! input runs out, `advance` starts the next commit. When all have started, `receive` waits for the
 //! next event.
+//!
+//! A *renewal* is a command that only lengthens a TTL, as for a lock; it may overtake queued
+//! groups. The node also poses as a Redis Sentinel, and its *announcements* tell subscribers that a
+//! node is down.
 
 mod commands;
 mod in_flight;
@@ -95,13 +99,17 @@ pub(crate) async fn serve(
 struct Client {
     server: Rc<Server>,
     socket: Socket,
+    /// The connection's slot under the listener's limit, from which it can be evicted.
     slot: Connection,
     parser: Parser,
+    /// The Redis protocol state, such as the selected database and an open transaction.
     session: Session,
     accounting: Accounting,
     interruptions: Interruptions,
+    /// The timer for checking whether the client has gone while a write is in flight.
     ticks: Ticks,
     login: Option<Login>,
+    /// Says when the connection should close because this node cannot serve.
     outages: OutageWatch,
     /// The source of Sentinel announcements, while the client has subscriptions.
     announcements: Option<Receiver<Announcement>>,
@@ -115,6 +123,7 @@ struct Client {
     in_flight: InFlight,
     /// Whether a command has been parsed, but waits for earlier commands to be started or finished.
     has_parsed_ahead: bool,
+    /// The memory reserved for queued groups.
     read_ahead: ReadAhead,
 }
 

@@ -2,9 +2,13 @@
 //! that it starts, and writes its replies.
 //!
 //! A *group* is a run of consecutive commands on one key, which commits as one request. The *open*
-//! group is the one that still accepts commands. With `redis_order` set to `connection`, this task
-//! commits one group at a time. Between two groups it reads ahead, and hands possible renewals to
-//! other tasks.
+//! group is the one that still accepts commands. With the setting `redis_order` at `key`, groups on
+//! different keys commit concurrently (`Start::Concurrent`). With `connection`, this task commits
+//! one group at a time (`Start::Alone`), and reads later groups ahead into a queue.
+//!
+//! A *renewal* only lengthens a TTL, as for a lock, and may overtake that queue. Whether a command
+//! is a renewal shows only when it runs, so it is sent early as an *attempt*, which has no effect
+//! otherwise.
 
 use std::future::pending;
 use std::io;
@@ -33,6 +37,7 @@ impl Client {
             let reply = self.conclude(&Subject::of(&mut request), Instant::now(), Ok(denial));
             return self.enqueue_reply(reply).await;
         }
+        // If the request cannot join the open group, queue that group, or else start it.
         if !self.pipeline.takes(&request) && !self.pipeline.queue() {
             self.start_group().await?;
         }
@@ -100,6 +105,7 @@ impl Client {
         }
         let unstarted_bytes = self.pipeline.queued_bytes() + self.pipeline.open_bytes();
         self.socket.shrink_input(unstarted_bytes + self.parser.held_bytes());
+        // Called for its side effect: it records a disconnect before the group starts.
         self.has_gone();
         match self.pipeline.start() {
             None => {}
