@@ -1,7 +1,9 @@
-//! Where scripts run: on the calling thread if they are short, otherwise on a thread of their own.
+//! Runs Redis clients' Lua scripts: on the calling thread if they are short, and otherwise on one
+//! dedicated thread. Start at `Scripts::evaluate`.
 //!
-//! An evaluation changes nothing until it is committed, so one that turns out to be long can simply
-//! start again.
+//! A `Batch` is a list of requests on one key. *Evaluating* it on the key's `State` yields the
+//! replies and the write to commit. That changes nothing, so an evaluation that exceeds the calling
+//! thread's small budget can simply start again on the other thread.
 
 use std::cell::{LazyCell, RefCell};
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -20,7 +22,8 @@ const MAX_WAITING_JOBS: usize = 128;
 const STACK_BYTES: usize = 8 << 20;
 
 thread_local! {
-    /// This thread's interpreter and its script cache. Each node of a process has its own cache.
+    /// This thread's interpreter and its script cache. Each node in a process has its own cache, so
+    /// the interpreter is replaced when the thread evaluates for another node.
     static QUICK: RefCell<Option<(Arc<ScriptCache>, Interpreter)>> = const { RefCell::new(None) };
 }
 
@@ -28,6 +31,7 @@ struct Job {
     batch: Batch,
     state: State,
     result: oneshot::Sender<Evaluation>,
+    /// The job's slot in `Scripts::turns`. Dropping it lets the next job start.
     turn: Grant,
 }
 
@@ -55,6 +59,8 @@ impl Scripts {
         })
     }
 
+    /// Evaluates a batch inline, or else on the thread for long scripts. Fails with `Overloaded` if
+    /// that thread's queue is full or `deadline` passes.
     pub async fn evaluate(
         &self,
         batch: &Batch,

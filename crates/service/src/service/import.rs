@@ -1,4 +1,8 @@
-//! Imports the v3 keys of a restore.
+//! Writes one batch of etcd v3 keys from a backup, for `POST /v2/admin/restore/keys`.
+//!
+//! A *run* is one execution of a restore, and its ID is a `RestoreMark`. A run either locks clients
+//! out, or merges its keys into a cluster that keeps serving them. `run.admits(None)` is true in
+//! the second case. `amend_audit` adds the written keys to the request's entry in the audit log.
 
 use etcd_proto::compare::{CompareTarget, TargetUnion};
 use etcd_proto::request_op::Request;
@@ -40,6 +44,7 @@ impl Service {
             amend_audit(|entry| entry.plan_writes(import.kvs.iter().map(|kv| &kv.key)));
             return self.restore_v3(run, proposal(&Command::Import(import))?).await;
         };
+        // Only the leases stay in `import`. The revision floor and the keys are sent separately.
         let mut kvs = std::mem::take(&mut import.kvs);
         let (revision_floor, replace) =
             (std::mem::take(&mut import.revision_floor), import.replace);
@@ -47,6 +52,8 @@ impl Service {
             self.restore_v3(run, proposal(&Command::Import(import))?).await?;
         }
         let state = v3.replica().state();
+        // Make later revisions exceed the floor. `Command::Floor` does that without a compaction,
+        // but needs a cluster whose members all support it (feature level 6).
         if revision_floor > 0 && state.feature_level() >= LEVEL_6 {
             self.restore_v3(run, proposal(&Command::Floor(revision_floor))?).await?;
         }
@@ -103,6 +110,7 @@ impl Service {
         Ok(output.nested_successes())
     }
 
+    /// Commits one command of the restore `run`, and returns how many keys it imported.
     async fn restore_v3(&self, run: RestoreMark, proposal: Proposal) -> Result<u64, Failure> {
         let admission = self.admitter.admit(proposal.size_bytes()).await?;
         Ok(self.keyspace().import(run, proposal, admission).await?.value)

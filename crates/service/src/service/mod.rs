@@ -1,6 +1,9 @@
 //! `Service`, the layer between the client APIs and a consensus protocol. Start at `submit_within`,
 //! which checks a command against the free memory, waits for admission, and sends it to the
 //! `Backend`. What only Raft offers is in `raft.rs`.
+//!
+//! *Admission* limits the requests in flight: an admitted request holds a *permit* until it ends. A
+//! *listing* reads many keys, and has a separate limit. "v2" and "v3" are etcd's two APIs.
 
 mod import;
 mod probe;
@@ -32,7 +35,9 @@ use crate::v3::V3;
 #[derive(Clone)]
 pub struct Service {
     pub backend: Backend,
+    /// The event queues of this node's v2 watchers.
     subscriptions: Arc<Subscriptions>,
+    /// Tracks whether a quorum has responded recently.
     pub quorum: Arc<QuorumMonitor>,
     pub admitter: Arc<Admitter>,
     /// Whether the client APIs reject requests until the cluster has been restored.
@@ -128,6 +133,7 @@ impl Service {
         let cost = self.admit_write(key.as_str(), cost).await?;
         let admission = self.admitter.admit_within(submission.size_bytes(), timeout).await?;
         let answer = self.send(key, submission, admission).await?;
+        // Refund the client's memory charge if the key existed already.
         self.settle(cost, answer.outcome.before.is_live());
         Ok(answer)
     }
@@ -189,6 +195,7 @@ impl Service {
         Ok(!listed.await?.records.is_empty())
     }
 
+    /// The admission for a listing. Connection 0 means that it is tied to no client connection.
     fn scan_admission(&self, permit: Permit) -> Admission {
         Admission { timeout: self.context().timeout(), permit, connection: 0 }
     }

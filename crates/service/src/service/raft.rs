@@ -1,4 +1,8 @@
 //! What a [`Service`](super::Service) offers only on Raft: the members, and scans of the replica.
+//!
+//! A *member* is a node of the Raft cluster, and the *replica* is this node's Raft instance.
+//! Requests call `admit(0)` to take a slot in the limit on requests in flight, with no bytes of
+//! values.
 
 use std::sync::Arc;
 
@@ -73,6 +77,7 @@ impl RaftBackend {
         members.membership.nodes().map(view).collect()
     }
 
+    /// Changes the membership on the replica's event loop, and waits for the result.
     pub async fn change_members(&self, change: MemberChange) -> Result<Changed, ChangeError> {
         if matches!(change, MemberChange::Add { .. }) {
             (self.before_adding)().map_err(ChangeError::Conflict)?;
@@ -81,6 +86,8 @@ impl RaftBackend {
         self.keys.raft.ask(timeout, |reply| Task::ChangeMembersV2(change, permit, reply)).await?
     }
 
+    /// Raises a cluster-wide number that never falls: the feature level, the lowest index for new
+    /// writes, or the state of a restore.
     pub async fn raise(&self, raise: Raise) -> Result<(), ChangeError> {
         let _admitted = self.admitter.admit(0).await?;
         self.keys.raft.ask(DEFAULT_REQUEST_TIMEOUT, |reply| Task::Raise(raise, reply)).await?
@@ -93,7 +100,8 @@ impl RaftBackend {
         caught_up.map(drop).map_err(|error| name_silent(self.replica(), error))
     }
 
-    /// Reads the applied state on a thread that may block. It counts as a listing.
+    /// Reads the applied state on a thread that may block. It takes one of the few slots for reads
+    /// of many keys.
     pub async fn scan<T: Send + 'static>(
         &self,
         read: impl FnOnce(State) -> Result<T, RequestError> + Send + 'static,

@@ -1,5 +1,8 @@
-//! The v2 requests of a [`Service`]. They go to the `Keyspace` once the feature level permits it.
-//! Until then, *plain* requests, which one `kv::Command` can express, run as such commands.
+//! The requests of etcd's v2 API on a [`Service`]. A *node* here is a v2 key or directory.
+//!
+//! Requests go to the backend's `Keyspace`, which has TTLs, directories and watches. It needs a
+//! *feature level* (a cluster-wide number that is raised after an upgrade) of at least 2. Below
+//! that, *plain* requests, which one `kv::Command` can express, run as such commands.
 
 use std::time::Duration;
 
@@ -51,9 +54,10 @@ impl Service {
         Ok(Indexed::new(event, answer.index, answer.position))
     }
 
-    /// Checks a command on the named v2 node against the resource account, and returns its cost.
+    /// Returns the memory cost of a command on the named node, or fails if there is no room for it.
     pub(super) async fn admit_write(&self, name: &str, cost: Cost) -> Result<Cost, RequestError> {
-        // A delete costs memory only on CASPaxos, where it leaves a tombstone.
+        // A delete costs memory only on CASPaxos, where it leaves a tombstone. `history_bytes` is
+        // the size of that tombstone.
         if !cost.adds_data() && (cost.history_bytes == 0 || self.raft().is_some()) {
             return Ok(Cost::default());
         }
@@ -78,7 +82,8 @@ impl Service {
         self.context().accountant.settle(cost, if has_existed { Cost::default() } else { cost });
     }
 
-    /// Applies a restore's writes, as `Keyspace::load`. The caller has checked the feature level.
+    /// Applies one batch of the restore whose ID is `run`, and returns each write's error, if any.
+    /// The caller has checked the feature level.
     pub async fn load(
         &self,
         run: RestoreMark,
@@ -171,6 +176,8 @@ impl Service {
             }
             all.value.directory = all.value.directory.or(page.directory);
             all.value.nodes.append(&mut page.nodes);
+            // Stop at the limit only once a page has returned the directory's own node. The root
+            // directory (the empty name) needs none.
             let is_satisfied =
                 request.limit == 0 && (request.name.is_empty() || all.value.directory.is_some());
             let Some(next) = page.next.filter(|_| !is_satisfied) else { break };

@@ -1,5 +1,10 @@
-//! The v2 API on a Raft replica: writes go to its event loop, reads come from the applied
-//! state, and applied changes go to the watch hub.
+//! etcd's v2 API on a Raft replica. `ReplicaKeyspace` serves the requests that `Service` has
+//! admitted: writes go to the replica's event loop, and reads come from the applied state. `Feed`
+//! passes applied changes to the *watch hub*, which delivers them to watchers.
+//!
+//! A *permit* counts a request against the node's limit on requests in flight. A `RestoreMark`
+//! (`run`) identifies a restore from a backup. `name_silent` adds the names of unresponsive
+//! replicas to an error.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -22,8 +27,8 @@ use crate::v2::keyspace::{Keyspace, Reply, TtlCounts};
 use crate::v2::subscription::Sink;
 use crate::v2::watch_hub::WatchHub;
 
-/// How long after the last watcher has left events still include their `prevNode`, because a
-/// long-polling client returns for the events that it missed.
+/// Events keep including their previous value (`prevNode`) for this long after the last watcher has
+/// left, because a long-polling client returns for the events that it missed.
 const WATCHED_FOR: Duration = Duration::from_secs(60);
 
 /// Extends a recursive delete's timeout per stored row: it may remove them all in one atomic step.
@@ -35,6 +40,7 @@ pub struct Feed {
     pub(crate) hub: WatchHub,
     /// Whether a watch has begun since the last batch of changes.
     has_new_watch: Arc<AtomicBool>,
+    /// When a batch of changes last found a watcher.
     watched_at: Option<Instant>,
     /// Signals a change while there are watchers.
     pub activity: Arc<Notify>,
@@ -68,10 +74,12 @@ impl Observer for Feed {
         self.hub.publish(events);
     }
 
+    /// The changes up to `index` will not be reported, as after a snapshot, so watchers must end.
     fn skipped_to(&mut self, index: u64) {
         self.hub.reset(index);
     }
 
+    /// The index has jumped over unused numbers, so watchers miss nothing.
     fn raised_to(&mut self, index: u64) {
         self.hub.skip_to(index);
     }

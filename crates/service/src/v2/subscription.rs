@@ -1,4 +1,5 @@
-//! The bounded queues between a protocol and its watchers.
+//! The bounded event queues between a consensus protocol (CASPaxos or Raft) and the clients that
+//! watch keys over etcd's v2 API. Each watcher has one queue.
 //!
 //! The protocol holds a watcher's [`Sink`], the HTTP response its [`Subscription`]. A watcher
 //! that falls behind is ended, so it never sees a gap.
@@ -31,10 +32,12 @@ const CHUNK_BYTES: usize = 16 << 10;
 /// An event on its way to any number of watchers.
 pub struct Notification {
     pub event: Event,
+    /// Where a watch can resume after this event, if the protocol has no order across keys.
     pub cursor: Option<Cursor>,
     /// The time from which the event's TTLs count.
     pub time: SystemTime,
     rendered: OnceLock<Bytes>,
+    /// The memory budget of all watchers, which is charged once for this event until it is dropped.
     budget: Arc<Budget>,
 }
 
@@ -71,11 +74,13 @@ impl Drop for Notification {
 struct Queue {
     events: VecDeque<Arc<Notification>>,
     bytes: usize,
+    /// How much of the first event's wire form has been sent.
     sent_bytes: usize,
     /// When the queue last became non-empty.
     behind_since: Option<Instant>,
     /// Whether the queue accepts no more events.
     is_closed: bool,
+    /// Whether the watcher was ended for falling behind, so that it is counted only once.
     is_too_slow: bool,
     reader: Option<Waker>,
     on_close: Option<Box<dyn FnOnce() + Send>>,
@@ -256,6 +261,7 @@ pub struct Subscription {
     id: u64,
     queue: Arc<Mutex<Queue>>,
     all: Arc<Subscriptions>,
+    /// Counts the watcher against its client's fair share of the node's watchers.
     _grant: Grant,
 }
 

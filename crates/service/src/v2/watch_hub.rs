@@ -1,4 +1,6 @@
-//! The watch hub: passes the events of a Raft replica to its watchers.
+//! The watch hub: passes the events of a Raft replica to the clients that watch keys over etcd's v2
+//! API. The *publisher* is the thread that applies Raft entries and calls `publish`. The *history*
+//! holds the recent events, so that a watch can start at a past index.
 //!
 //! Each thread that serves watchers has an actor for them, so fan-out never crosses threads. It
 //! indexes them by name, so an event costs one lookup per level of its path. The publisher
@@ -160,6 +162,7 @@ impl Notify {
         let publish =
             |event: &Event| Published { event: event.clone(), notification: Mutex::default() };
         Notify {
+            // Watchers do not see a `refresh`, which only renews a TTL.
             events: events.iter().filter(|event| !event.refresh).map(publish).collect(),
             bytes: events.iter().map(|event| size_of::<Published>() + event.size_bytes()).sum(),
         }
@@ -172,10 +175,12 @@ struct EndWatchers;
 
 struct Watcher {
     watch: Watch,
+    /// Events below this index are unwanted, or were already sent from the history.
     first_index: u64,
     sink: Sink,
 }
 
+/// The actor that serves one thread's watchers.
 struct Hub {
     context: Arc<Context>,
     shared: Arc<Mutex<Shared>>,
@@ -205,6 +210,7 @@ impl Hub {
         }
     }
 
+    /// Sends the event to the matching watchers of `name`, and removes those that accept no more.
     fn notify_at(&mut self, name: &str, event: &Event, send: impl Fn(&Sink) -> bool) {
         self.update(name, |watchers| {
             watchers.retain(|_, watcher| {
@@ -245,6 +251,8 @@ impl Handler<AddWatcher> for Hub {
             }
         };
         let mut missed = history.since(since)?.filter(|(event, _)| watch.matches(event));
+        // Replay the history. Keep the watcher only if it still accepts events: a watch that is not
+        // a stream ends after its first event.
         if missed.all(|(event, time)| {
             sink.send(&Notification::new(&self.context, *time, event.clone(), None))
         }) {

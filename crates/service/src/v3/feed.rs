@@ -1,5 +1,6 @@
-//! Passes a store's v3 changes to the watchers, the lease timers, the calls that wait for locks and
-//! the ranking of users.
+//! `V3Feed` observes a Raft replica's store, which calls it after each applied batch of etcd v3
+//! changes. It passes the changes to the watchers, the lease timers, the calls that wait for locks,
+//! and the record of how much each user has written.
 
 use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
@@ -51,8 +52,11 @@ impl FeedSettings {
 pub struct V3Feed {
     pub watches: Watches,
     pub leases: Leases,
+    /// The Lock and Campaign calls in progress. Each recognizes its own put by a random *tag*.
     pub(super) contenders: Arc<Contenders>,
+    /// The users who have written lately, among whom the storage quota is shared.
     pub(super) quota_users: Arc<Mutex<QuotaUsers>>,
+    /// Signals that users or roles may have changed.
     pub auth_changes: watch::Sender<()>,
     activity: Arc<Notify>,
     /// Counts lease events for the metrics. Only the clone that observes the store uses it.
@@ -60,8 +64,8 @@ pub struct V3Feed {
 }
 
 impl V3Feed {
-    /// Observes a store that is not yet applying entries. `activity` is notified of
-    /// changes while there are watchers.
+    /// Observes a store that is not yet applying entries. `activity` is notified of changes while
+    /// there are watchers, so that a follower can ask its leader not to delay entries.
     pub fn attach(
         context: Arc<Context>,
         store: &mut Store,
@@ -111,12 +115,14 @@ impl Observer for V3Feed {
         if !self.watches.has_watchers() {
             return self.watches.skip_to(changes.revision, changes.compacted);
         }
+        // `None` means that the events were omitted, and watchers must read them from the store.
         if changes.events.as_ref().is_none_or(|events| !events.is_empty()) {
             self.activity.notify_one();
         }
         self.watches.publish(changes);
     }
 
+    /// Starts again from a whole state, such as an installed snapshot.
     fn reset(&mut self, revision: i64, compacted: i64, leases: &mut dyn Iterator<Item = Lease>) {
         self.auth_changes.send_replace(());
         self.lease_counter = LeaseCounter::default();
@@ -124,6 +130,7 @@ impl Observer for V3Feed {
         self.watches.skip_to(revision, compacted);
     }
 
+    /// Whether events must carry each key's previous value.
     fn needs_previous(&mut self) -> bool {
         self.watches.needs_previous()
     }

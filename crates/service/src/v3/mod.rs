@@ -1,6 +1,12 @@
 //! The etcd v3 keyspace of a Raft replica. `V3` is the handle through which the services use it.
 //!
 //! Read this file first, then `v3/requests.rs`, which has one method per etcd request.
+//!
+//! A write goes through `prepare`, which encodes it as a *proposal* for the Raft log, then
+//! `await_admission` and `submit`. A read starts at `prepare_read`. A *permit* counts a request
+//! against the node's limit on requests in flight. The *quota* limits the size of the stored data,
+//! and the *feature level* is a cluster-wide number that is raised once all members support newer
+//! features.
 
 mod auth;
 mod compaction;
@@ -57,8 +63,9 @@ const INLINE_BYTES: usize = 32 << 10;
 const TIME_PER_KEY: Duration = Duration::from_micros(4);
 const MAX_TIMED_KEYS: u64 = 1_000_000;
 
-/// Validates, admits and runs v3 requests, on any event loop. Callers check the users file and the
-/// feature level. A handle has all permissions, unless it comes from `acting_for`.
+/// Validates, admits and runs v3 requests, on any event loop. Callers check the node's own access
+/// rules (the *users file*) and the feature level. A handle has all permissions, unless it comes
+/// from `acting_for`.
 #[derive(Clone)]
 pub struct V3 {
     member: Arc<Member>,
@@ -82,6 +89,7 @@ pub struct Renew {
     reply: oneshot::Sender<Vec<Result<i64, Error>>>,
 }
 
+/// The state that all handles on this node share.
 struct Member {
     raft: RaftLoop,
     id: ReplicaId,
@@ -231,7 +239,8 @@ impl V3 {
         &self.member.admitter.context
     }
 
-    /// Validates and encodes a command. Fails if its client may not add this much data.
+    /// Validates and encodes a command. Fails if its client may not add this much data, unless a
+    /// compaction needs this write's new revision before it can free memory.
     fn prepare(&self, command: &Command) -> Result<Proposal, Error> {
         let proposal = Proposal::within(command, self.request_limits())
             .map_err(|error| self.with_real_limit(command, error))?;
@@ -259,7 +268,9 @@ impl V3 {
     }
 
     /// Checks a proposal against the feature level and the quota. This may wait for a compaction,
-    /// so the caller must not hold the view from `pin_v3`, which keeps history from being freed.
+    /// so the caller must not hold the view from `pin_v3`, which keeps history from being freed. If
+    /// several users share the quota, the result counts the write against its user until it is
+    /// dropped.
     async fn await_admission(&self, proposal: &Proposal) -> Result<Option<InFlight>, Error> {
         // Check the level on this node, since a leader on an earlier release gives no clear error.
         let level = || self.replica().state().feature_level().require(OVERSIZE_LEVEL);
@@ -317,7 +328,8 @@ impl V3 {
         Ok((output, permit))
     }
 
-    /// Admits a read, and waits until the applied state is recent enough.
+    /// Admits a read, and waits until the applied state is recent enough. As in etcd, a
+    /// *serializable* read may be stale, and any other read is linearizable.
     async fn prepare_read(&self, is_serializable: bool) -> Result<Permit, Error> {
         let Admission { permit, timeout, .. } =
             self.member.admitter.admit(0).await.map_err(v3_error)?;

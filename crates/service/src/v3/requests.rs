@@ -127,6 +127,7 @@ impl V3 {
 
     /// Hashes this replica's history up to a revision; 0 means its current one.
     pub async fn hash_kv(&self, revision: i64) -> Result<HashKvResponse, Error> {
+        // A serializable read (`true`), because the hash describes this replica's own data.
         let _admitted = self.prepare_read(true).await?;
         let turn = self.member.admitter.admit_large_read().await.map_err(v3_error)?;
         let order = raft::feature_levels::hash_order(self.replica().state().feature_level());
@@ -134,7 +135,8 @@ impl V3 {
         Ok(HashKvResponse { header: self.complete(response.header), ..response })
     }
 
-    /// Fails if the response needs previous values, which a member that is left behind cannot read.
+    /// Fails if the response needs previous values (`has_values`) and this member is *left behind*:
+    /// it forwards writes but cannot store entries, so it could not read those values.
     fn check_renders(&self, has_values: bool) -> Result<(), Error> {
         let lacks_values = has_values && self.replica().is_left_behind();
         if lacks_values { Err(super::try_another_member()) } else { Ok(()) }
@@ -163,6 +165,7 @@ impl V3 {
         })
     }
 
+    /// Fills in the cluster ID, member ID and Raft term of a header that has only a revision.
     fn complete(&self, header: Option<ResponseHeader>) -> Option<ResponseHeader> {
         header.map(|header| self.header(header.revision))
     }

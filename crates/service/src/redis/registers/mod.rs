@@ -1,7 +1,14 @@
-//! Reads and writes single CASPaxos keys for the Redis API.
+//! Reads and writes single CASPaxos keys (*registers*) for the Redis API. Start at
+//! `Registers::run`, through which `read`, `swap` and `change` all pass.
 //!
 //! Only [`RequestError::Unknown`] leaves a write's outcome open. Any other error is a definite
 //! failure.
+//!
+//! A key's *index* rises with each of its writes, and its *lease* is its TTL. The *feature level*
+//! is a cluster-wide number that is raised once all nodes support newer features. The *restore
+//! mark* says whether a restore from a backup is blocking clients. The *accountant* rejects writes
+//! while memory is short: it admits a write at an estimated `Cost`, and `settle` corrects that
+//! afterwards.
 
 mod translation;
 
@@ -29,6 +36,7 @@ pub enum Operation {
     Plain(Submission),
     /// A command, the key's expiry, and the restore that sent the command, if any.
     Command(Submission, Lifetime, Option<RestoreMark>),
+    /// A function from the key's current state to its change, if any.
     Function(ChangeFunction),
 }
 
@@ -55,7 +63,8 @@ pub trait Proposers: Send + Sync {
     /// Every write gets an index above this one.
     fn index_floor(&self) -> u64;
 
-    /// Reads from a quorum without a permit, and so learns the feature level and the restore state.
+    /// Reads from a quorum, to learn the feature level and the restore state. It needs no *permit*
+    /// (a slot in the node's limit on requests in flight).
     fn catch_up(&self) -> LocalBoxFuture<'_, Result<(), RequestError>>;
 
     /// Says that these keys will probably be written soon. This changes no value, and may be
@@ -111,12 +120,14 @@ impl Registers {
             Some(_) => Cost::default(),
             None => cost_of(&key, &State::default(), &write),
         };
+        // The accountant calls `exact`, which may cost a read, only if it may reject the write.
         let exact = async || match (expected, &write) {
             (Some(_), Write::Delete) => Ok(cost_of(&key, &self.read(key.clone()).await?, &write)),
             _ => Ok(estimate),
         };
         let cost = accountant.admit_write(estimate, exact).await?;
         let name_bytes = key.as_str().len();
+        // Deleting a key that is expected to be absent succeeds without changing its index.
         let accepts_absent = write == Write::Delete && expected.is_none();
         let (command, lifetime) = self.translation().swap(write, expected);
         let operation = Operation::Command(command.into(), lifetime, None);
@@ -171,6 +182,7 @@ impl Registers {
         let bytes = size_bytes.min(MAX_VALUE_BYTES);
         let (before, after) = self.run(key, Operation::Function(function), bytes).await?;
         accountant.settle(cost, cost_between(name_bytes, &before, &after));
+        // The function above skips an oversized value but cannot fail, so report the error here.
         if before.index == after.index
             && let Some(skipped) = change(before.clone(), 0)
         {
@@ -216,7 +228,8 @@ impl Registers {
         if mark.admits(None) { Ok(()) } else { Err(RequestError::Blocked(mark.rejection().into())) }
     }
 
-    /// Returns the states before and after the operation.
+    /// Returns the states before and after the operation. `bytes` is the size of the value that it
+    /// writes, which counts against the limit on bytes in flight.
     async fn run(
         &self,
         key: Key,

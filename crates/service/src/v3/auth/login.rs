@@ -1,4 +1,8 @@
 //! The credentials of one call, and the user that they authenticate.
+//!
+//! Each etcd v3 call gets a `Login`. `prove` verifies its credentials and stores the user (the
+//! *principal*), and `check` compares that user with the call's `Requirement`. `auth/mod.rs` calls
+//! both.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
@@ -30,10 +34,12 @@ pub enum Requirement {
 pub struct Login {
     requirement: Requirement,
     credentials: Option<Vec<u8>>,
+    /// The authenticated user. A client certificate sets it from the start.
     proved: OnceLock<Principal>,
     /// The token that has proved the user, if one has.
     pub(super) token: OnceLock<TokenId>,
     /// The version (epoch) of the stored password that failed to match, so a retry skips the hash.
+    /// No stored password has epoch 0.
     failed_epoch: AtomicU64,
 }
 
@@ -68,7 +74,8 @@ impl Login {
         }
     }
 
-    /// Like `check`, for the time before any user exists. Accepts only root's initial password.
+    /// Like `check`, for the time before authentication is enabled. Accepts only root with the
+    /// password from `--root-password-file`.
     pub(crate) fn check_first_root(
         &self,
         file: impl FnOnce() -> Option<PasswordFile>,
@@ -78,7 +85,8 @@ impl Login {
         }
         let given = self.credentials.as_deref().and_then(without_scheme).ok_or(Error::UserEmpty)?;
         let file = file().ok_or(Error::AuthFailed)?;
-        // Hashes are compared, so that timing reveals nothing about the password.
+        // `readings` are the file's password with and without cleanup. `Token::of` hashes, so that
+        // the comparison's timing reveals nothing about the password.
         let expected = file.readings().map(|password| Token::of(&format!("root:{password}")));
         if expected.contains(&Token::of(&given)) { Ok(()) } else { Err(Error::AuthFailed) }
     }

@@ -1,4 +1,9 @@
-//! Acting for a client while the Auth service is enabled.
+//! Authenticates etcd v3 clients and checks their permissions, as etcd's Auth service does. A `V3`
+//! handle acts either for a client (`acting_for`) or for the cluster member itself, which may do
+//! everything. Start at `admit_login`.
+//!
+//! A *principal* is the identity behind a request, and its *epoch* is the version of its password.
+//! To *catch up* is to wait until this replica has applied all acknowledged writes.
 //!
 //! The state machine checks the permissions of writes, and reads are checked against the state that
 //! they read. The checks here only reject unauthorized clients early, after trying to catch up.
@@ -128,7 +133,8 @@ impl V3 {
         login.prove(&auth, self).await
     }
 
-    /// Adds the caller's identity to a proposal, but only if auth is enabled, to save the bytes.
+    /// Adds the caller's identity to a proposal, for the state machine to check. No cryptography is
+    /// involved. While auth is disabled, the identity is omitted to save the bytes.
     pub(crate) fn signed(&self, proposal: &Proposal) -> Proposal {
         match self.auth().is_enabled() {
             true => proposal.signed(self.principal()),
@@ -160,19 +166,22 @@ impl V3 {
     }
 
     async fn issue_token(&self, user: Principal) -> Result<String, Error> {
+        // Create the signing key on first use. If several members offer one, the first offer wins.
         if self.auth().token_key().is_none() {
             let key = Bytes::copy_from_slice(&self.context().random::<32>());
             self.as_member().execute(AuthChange::OfferTokenKey(key).into()).await?;
             self.catch_up().await?;
         }
         let auth = self.auth();
+        // Date the token by the leader's clock, or else by this member's, which is listed first.
         let clocks = self.context().clocks.of_replicas(self.member_id());
         let leader = self.replica().leader();
         let now = clocks.iter().copied().find(|(id, _)| Some(*id) == leader).unwrap_or(clocks[0]);
         Ok(tokens::issue(auth.token_key().ok_or(Error::AuthNotEnabled)?, &user, now))
     }
 
-    /// Whether a user's stored hash matches `plain`, or equals `hash` if `plain` is empty.
+    /// Whether a user's stored hash matches `plain` and has the bcrypt version and cost of `hash`.
+    /// If `plain` is empty, it must equal `hash`.
     pub async fn has_password(&self, name: &str, plain: &str, hash: &[u8]) -> Result<bool, Error> {
         self.catch_up().await?;
         let auth = self.auth();

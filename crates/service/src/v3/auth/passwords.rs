@@ -35,7 +35,9 @@ pub(crate) struct Passwords {
     cost: u32,
     threads: Limit,
     known: Arc<Mutex<VerificationCache>>,
+    /// The random HMAC key for the digests in `known`, so that the cache holds no password.
     digest_key: Key,
+    /// Derives the IDs under which `threads` queues users and addresses.
     hasher: RandomState,
 }
 
@@ -82,6 +84,7 @@ impl Passwords {
         let cost = self.cost;
         let salt = self.context.random();
         let hash = move || bcrypt::hash_with_salt(password, cost, salt);
+        // A new password has no stored hash yet, so all of them queue as one user.
         let hash = self.context.blocking(self.thread(b"").await?, hash).await;
         let hash = hash.map_err(v3_error)?.map_err(invalid)?;
         Ok(hash.format_for_version(Version::TwoA).into())
@@ -100,6 +103,7 @@ impl Passwords {
             }
             None => {}
         }
+        // Report only a cost that is too high. Any other invalid hash counts as a wrong password.
         let hash = check_hash(hash).map_err(|error| match error.code() {
             Code::FailedPrecondition => error,
             _ => Error::AuthFailed,

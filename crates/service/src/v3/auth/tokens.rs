@@ -30,6 +30,7 @@ pub(super) struct Claims {
 }
 
 pub(super) fn issue(key: &[u8], user: &Principal, (member, unix_ms): Clock) -> String {
+    // Round the time up to the next value whose lowest byte is the member's tag.
     let date = unix_ms + i64::from(tag(member).wrapping_sub(unix_ms as u8));
     let (epoch, issued) = (user.epoch.to_be_bytes(), date.to_be_bytes());
     let claims = [&epoch[..], &issued, user.name.as_bytes()].concat();
@@ -53,6 +54,7 @@ impl Claims {
     /// The token's age on the clock that dated it, or on the clock of `own` if that one is unknown.
     fn age(&self, own: ReplicaId, clocks: &[Clock]) -> Duration {
         let date = self.date;
+        // If several members have the date's tag, take the clock that is closest to the date.
         let tagged = clocks.iter().filter(|(member, _)| tag(*member) == date as u8);
         let own = || clocks.iter().find(|(member, _)| *member == own);
         let now_ms = tagged.min_by_key(|(_, now_ms)| now_ms.abs_diff(date)).or_else(own);
@@ -71,6 +73,7 @@ impl V3 {
         if renew() {
             return Some(claims);
         }
+        // The token looks expired here, but another member may have seen it lately. Ask them.
         let find = |reply| Task::FindTokenUse(claims.id, ttl, reply);
         Box::pin(self.raft().ask(replica.election_timeout(), find)).await.ok()?;
         renew().then_some(claims)
@@ -82,6 +85,8 @@ impl V3 {
             && let Some(token) = login.token.get()
         {
             let ttl = self.api().auth_token_ttl;
+            // `|| false` ignores the token's date, so it is renewed only if it was used within its
+            // TTL.
             self.replica().token_uses().renew(*token, Instant::now(), ttl, || false);
         }
     }

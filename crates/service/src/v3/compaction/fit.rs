@@ -1,4 +1,13 @@
 //! The compaction mode `fit`, which discards old history only when memory, disk or quota is short.
+//!
+//! *History* is the old versions of etcd v3 keys. Each voter reports a *budget*: how much history
+//! it has room for. The *excess* is the history that this member must discard, judged by its own
+//! limits and those budgets. `keep_what_fits` runs on every member and proposes a compaction when
+//! there is an excess. A write that would exceed the quota waits for that in `await_quota`.
+//!
+//! A compaction first raises `status.compacted`. Its versions are removed later, which raises
+//! `status.reclaimed`. There is no history if `status.versions` does not exceed `status.keys`.
+//! `is_planted!` guards a deliberate bug that only tests can enable.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
@@ -13,6 +22,7 @@ use tokio::time::{Instant, sleep};
 use crate::v3::V3;
 use crate::v3::metrics::COUNTERS;
 
+/// How often a member checks for an excess.
 pub(crate) const INTERVAL: Duration = Duration::from_millis(100);
 /// How long a write waits for room in the quota.
 pub(crate) const QUOTA_TIMEOUT: Duration = Duration::from_secs(2);
@@ -59,6 +69,7 @@ impl V3 {
         let mut account = self.count_data();
         // Read after the usage, so a write that was just applied is not also counted as waiting.
         let awaited_bytes = self.member.awaited_bytes.load(SeqCst);
+        // Make room for the waiting write, unless it would not fit even without any history.
         if account.quota.limit_bytes > Some(account.quota.live_bytes + awaited_bytes) {
             account.quota.live_bytes += awaited_bytes;
         }
@@ -99,7 +110,9 @@ impl V3 {
         let awaited = QuotaWait(&self.member.awaited_bytes);
         while self.exceeds_quota(proposal) {
             let status = self.status();
-            // Each deleted key that a compaction has kept counts as two versions.
+            // Keys deleted at the compacted revision stay until a later revision is compacted, and
+            // only a write creates that revision. So admit this write if such keys remain. Each of
+            // them counts as two versions: its last put and its tombstone.
             if self.replica().unblocks_compaction(proposal)
                 && status.reclaimed == status.compacted
                 && status.versions > status.keys + 1

@@ -1,4 +1,10 @@
-//! Proposing compactions on a schedule.
+//! Automatic compaction of the etcd v3 history (old versions of keys). Start at
+//! `compact_automatically`.
+//!
+//! `Periodic` keeps the history of a span of time (the *retention*), and `Revision` keeps a number
+//! of revisions. Every member follows the schedule, so that a new leader continues it, but only the
+//! leader proposes. The mode `Fit` is in `fit.rs`. A *mark* is the stored wall-clock time of a
+//! revision.
 
 use std::time::Duration;
 
@@ -43,6 +49,7 @@ impl V3 {
             if let Some(due) = compactor.tick(started.elapsed(), status.revision)
                 && self.leads()
             {
+                // Revisions that a restore or a recovery has skipped do not count as kept.
                 let revision = if is_counted { status.discount_skipped(due) } else { due };
                 self.discard_before(revision, "its retention has passed").await;
             }
@@ -59,6 +66,7 @@ impl V3 {
             sleep(RESUME_INTERVAL).await;
         }
         let Some(newest) = self.times_from(i64::MAX, None).marks.pop() else { return };
+        // Distrust a clock that is far ahead of the newest revision: it would expire all history.
         let start_ms = believed_start_ms(context.environment.unix_ms(), newest.time_ms, retention);
         let schedule = Compactor::periodic(retention);
         let mut pause = RESUME_INTERVAL;
@@ -68,6 +76,8 @@ impl V3 {
                 continue;
             }
             // Use the slowest member's clock, so that a fast clock cannot expire history early.
+            // `clocks.leads` is how far each member's clock is ahead of ours; `false` only selects
+            // the format of their names.
             let lag_ms = context.clocks.leads(false).into_values().fold(0, i64::min);
             let slowest_ms = context.environment.unix_ms() + lag_ms;
             let now_ms = slowest_ms.min(start_ms + started.elapsed().as_millis() as i64);

@@ -3,6 +3,10 @@
 //!
 //! It also accepts the spellings that the mapping allows but the pbjson crate rejects: `null` for a
 //! field's default, and `30.0` or `3e1` for an integer. If a field occurs twice, the last applies.
+//!
+//! `mod.rs` uses this for the requests of etcd's JSON gateway. `Document::parse` checks the syntax,
+//! and a `Json` is a slice of that text. It is a serde `Deserializer`, which feeds the code that
+//! pbjson generates for the request types.
 
 use std::borrow::Cow;
 use std::fmt::Display;
@@ -244,6 +248,8 @@ fn whole(text: &str) -> Option<i64> {
     (number.fract() == 0.0 && is_exact).then_some(number as i64)
 }
 
+/// Whether a field of etcd's requests holds an integer, judged by its name. `evision` matches both
+/// `revision` and `Revision`.
 fn is_integer(name: &str) -> bool {
     matches!(name, "TTL" | "lease" | "limit" | "rev" | "version" | "watch_id" | "watchId")
         || name.ends_with("ID")

@@ -1,4 +1,5 @@
-//! Decodes v3 requests from protobuf or JSON.
+//! Decodes etcd v3 requests from protobuf (gRPC) or JSON (the HTTP gateway). To *build* a message
+//! is to decode it into its Rust struct.
 //!
 //! An empty item of a list takes two bytes in a message, and over a hundred once it is built. So
 //! the lists of a request are counted first, in its encoded form. A watch's filters are exempt,
@@ -37,6 +38,8 @@ pub fn from_json<T: Request>(bytes: &[u8], limits: RequestLimits) -> Result<T, E
     document.root().build()
 }
 
+/// Counts the lists of the request types that have any to limit. 1 and 2 are the protobuf field
+/// numbers of `peerURLs`.
 fn check<T: 'static>(message: Encoded, limits: RequestLimits) -> Result<(), Error> {
     match TypeId::of::<T>() {
         id if id == TypeId::of::<TxnRequest>() => check_txn(message, limits),
@@ -46,6 +49,8 @@ fn check<T: 'static>(message: Encoded, limits: RequestLimits) -> Result<(), Erro
     }
 }
 
+/// Counts a transaction's items first, and validates each of them only if there are many or the
+/// count fails.
 fn check_txn(message: Encoded, limits: RequestLimits) -> Result<(), Error> {
     match limits.check_lists(&EncodedTxn::new(message, false)?) {
         Ok(total) if total <= RequestLimits::DEFAULT.ops => Ok(()),
@@ -93,6 +98,8 @@ impl<'a> TxnLists for EncodedTxn<'a> {
         let mut check = |operation: Encoded<'a>| {
             let mut nested = |txn| nested(&EncodedTxn::new(txn, self.validates_items)?);
             let mut txn_count = 0;
+            // JSON has two names for a nested transaction. The number 0 keeps protobuf from
+            // visiting the field twice.
             for spelling in operation.fields([(4, "request_txn"), (0, "requestTxn")])? {
                 txn_count += spelling.for_each(&mut nested)?;
             }

@@ -1,4 +1,10 @@
-//! Lease renewals. They have their own admission limit, so no other load can starve them.
+//! Renews etcd v3 leases. Renewals have their own admission limit, so no other load can starve
+//! them.
+//!
+//! `V3::renew` runs on a client's thread, and sends a `Renew` message to the *consensus loop*, the
+//! event loop that runs Raft. There `Renew::run` proposes a Raft command for each lease. The
+//! *holder* is the client and connection, among which the limit is shared fairly. `is_planted!`
+//! guards a deliberate bug that only tests can enable.
 
 use std::time::Duration;
 
@@ -38,9 +44,11 @@ impl Renew {
             permit = v3.leases().admit(holder, ids.len()) => permit,
             () = reply.closed() => return,
         };
+        // The timeout grows with the store, as a renewal may wait behind a delete of all keys.
         let keys = v3.status().keys.min(MAX_TIMED_KEYS) as u32;
         let timeout = ATTEMPT_TIMEOUT.min(v3.context().timeout()) + TIME_PER_KEY * keys;
         let renewing = v3.renew_with_leader(holder, &ids, timeout);
+        // `abandoned` is canceled when a stopping node gives up on its requests in flight.
         let results = v3.context().abandoned.run_until_cancelled(renewing).await;
         let _ = reply.send(results.unwrap_or_else(|| vec![Err(Error::Timeout)]));
     }
@@ -137,7 +145,7 @@ impl V3 {
         ttls
     }
 
-    /// Renews the leases again whose error `is_meant`, and replaces their results.
+    /// Retries the renewals whose error satisfies `is_meant`, and replaces their results.
     async fn retry_renewals(
         &self,
         ids: &[i64],
@@ -162,6 +170,7 @@ impl V3 {
             CommandBatch::add(&mut batches, LogCommand::V3(proposal), timeout, ());
         }
         let deadline = Instant::now() + timeout;
+        // `|_| false`: no renewal is withdrawn, even if its client has disconnected.
         let run = |it: CommandBatch<()>| replica.execute_all(it.commands, deadline, &|_| false);
         let results = join_all(batches.into_iter().map(run)).await.into_iter().flatten();
         let ttls = results.map(|executed| match executed.and_then(to_v3_output) {
@@ -176,7 +185,7 @@ impl V3 {
     }
 }
 
-/// The leases whose error `is_meant`, each with its result.
+/// The leases whose error satisfies `is_meant`, each with its result.
 fn failed<'a>(
     ids: &[i64],
     ttls: &'a mut [Result<i64, Error>],

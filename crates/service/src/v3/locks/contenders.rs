@@ -1,6 +1,7 @@
-//! Tracks a member's Lock and Campaign calls (*contenders*), until each has won or withdrawn. Each
-//! put of a lock key carries a random *tag*, by which its call learns that the put was applied even
-//! if the response was lost. `withdrawal.rs` uses this to delete the keys of failed calls.
+//! Tracks a member's etcd Lock and Campaign calls (*contenders*), until each has won, or has failed
+//! and *withdrawn* (deleted its lock key). Each put of a lock key carries a random *tag*, by which
+//! its call learns that the put was applied even if the response was lost. `withdrawal.rs` uses
+//! this to delete the keys of failed calls.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex};
@@ -22,6 +23,7 @@ const MAX_WITHDRAWALS: usize = 1024;
 
 pub(crate) struct Contenders {
     state: Mutex<State>,
+    /// Enforces `MAX_CONTENDERS`. Each call holds its part (`place`) until it ends.
     places: Limit,
     pub(crate) withdrawals: Limit,
 }
@@ -51,6 +53,7 @@ impl Default for Contenders {
 impl Contenders {
     pub(crate) fn register(self: &Arc<Self>, key: Bytes, tag: u64) -> Result<Registration, Error> {
         let (mut place, weight) = (self.places.nothing(), 1 + key.len() / 1024);
+        // At the limit, clients that hold little may still borrow from a reserve of a tenth more.
         if !place.try_grow_to(weight) && !place.try_borrow_to(weight, MAX_CONTENDERS / 10) {
             clients::note_rejection("lock contenders");
             return Err(Error::TooManyRequests);
@@ -108,6 +111,7 @@ impl Registration {
     pub fn failed_puts(&self, kv: &KeyValue) -> (bool, bool) {
         let state = lock(&self.contenders.state);
         let failures = &state.keys[&self.key].failures;
+        // A key's `version` is the number of its puts since `create_revision`.
         let count = failures.range(kv.create_revision..=kv.mod_revision).count();
         (failures.contains(&kv.mod_revision), count as i64 == kv.version)
     }

@@ -1,7 +1,7 @@
 //! The queue behind locks and elections, compatible with etcd's `concurrency` package.
 //!
 //! Each contender puts `NAME/LEASE`, and the oldest key wins. A waiter watches only its predecessor
-//! and itself, so a release wakes one waiter.
+//! and itself, so a release wakes one waiter. The Lock and Election services enter at `acquire`.
 
 use bytes::Bytes;
 use etcd_proto::compare::{CompareTarget, TargetUnion};
@@ -59,7 +59,8 @@ pub fn delete(key: Bytes) -> Request {
 
 /// Joins a queue and waits to be first. The header has a revision at which the entry was first.
 ///
-/// `authorize` checks each later transaction against the users file, which may change meanwhile.
+/// `authorize` checks each later transaction against the node's access rules (the *users file*),
+/// which may change meanwhile.
 pub async fn acquire(
     v3: &V3,
     name: &[u8],
@@ -80,6 +81,7 @@ pub async fn acquire(
     let ((mut sender, result), (confirm, confirmed)) = (oneshot::channel(), oneshot::channel());
     // Run in a task, which outlives a client that leaves and then removes its key from the queue.
     actix::spawn(async move {
+        // Tracks the second put below, if there is one, so that it is withdrawn too.
         let mut second = None;
         let acquired = async {
             let revision = contender.put(Command::Put(put.clone())).await?.ok_or_else(expired)?;
@@ -174,9 +176,11 @@ pub async fn next_events(stream: &mut WatchStream) -> Result<Option<Vec<Event>>,
     loop {
         let response = stream.next().await?.decode();
         match (response.created, response.canceled) {
+            // The watch was rejected.
             (true, true) => {
                 return Err(Error::new(Code::ResourceExhausted, response.cancel_reason));
             }
+            // The watch was created; its events follow.
             (true, false) => {}
             (false, is_compacted) => return Ok((!is_compacted).then_some(response.events)),
         }

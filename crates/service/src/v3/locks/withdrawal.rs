@@ -9,6 +9,8 @@
 //!
 //! Each put has a `Registration` in `contenders.rs`, which records the failed puts of its key. The
 //! put also carries a random *tag*, by which the member learns its revision even after a timeout.
+//!
+//! `is_planted!` guards a deliberate bug that only tests can enable.
 
 use std::time::Duration;
 
@@ -138,6 +140,7 @@ impl Contender {
         let first =
             |revision| self.v3.range(RangeRequest { revision, keys_only: true, ..queue.clone() });
         let first = match first(kv.mod_revision).await {
+            // Revision 0 is the current one. An older key that is ahead now was ahead then too.
             Err(Error::Compacted) => first(0).await,
             found => found,
         };

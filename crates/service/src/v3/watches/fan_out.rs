@@ -1,8 +1,11 @@
-//! The actor around the pure v3 watch [`Hub`] of one thread.
+//! `FanOut`, the actor that serves the etcd v3 watch streams of one thread. It does the I/O for a
+//! [`Hub`], the state machine that decides what to send to each watcher. The *publisher* (`Watches`
+//! in `mod.rs`) sends it each applied batch of changes. A *lagging* watcher needs events that the
+//! hub does not have, and reads them from the store in *pages*.
 //!
-//! It shares its event loop with connections, and maybe with Raft's heartbeats, so it wakes a few
-//! streams at a time and reads history on the blocking pool. Streams that wait for their turn get
-//! larger batches.
+//! The actor shares its event loop with connections, and maybe with Raft's heartbeats, so it wakes
+//! a few streams at a time and reads history on the blocking pool. Streams that wait for their turn
+//! get larger batches.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -68,6 +71,7 @@ pub(super) enum Input {
         compacted: i64,
     },
     Open(StreamId, mpsc::UnboundedSender<Batch>, Requester, Encoding),
+    /// A stream's requests. An `Err` stands for a create request that is rejected for that reason.
     Requests(StreamId, Vec<Result<RequestUnion, String>>),
     /// The stream is ready for one more batch of responses.
     Demand(StreamId),
@@ -110,6 +114,7 @@ impl Handler<Input> for FanOut {
         match input {
             Input::Publish { changes, bytes } => {
                 let Shared { pages, limits, .. } = &*self.shared;
+                // Shrink the hub's cache of recent events if the node has little memory.
                 self.hub.set_recent_bytes(pages.shared_account().cache_bytes(limits.recent_bytes));
                 self.advance(context, |hub| hub.publish(&changes));
                 self.hints.backlog_bytes.fetch_sub(bytes, Relaxed);
@@ -132,6 +137,7 @@ impl Handler<Input> for FanOut {
                 self.streams.remove(&id);
                 self.hub.close(id);
             }
+            // Clients would take a progress notification as a sign that this member is up to date.
             Input::NotifyProgress if self.shared.is_stale.load(Relaxed) => {}
             Input::NotifyProgress => self.hub.notify_progress(),
             Input::NextTurn => self.turn_bytes = 0,

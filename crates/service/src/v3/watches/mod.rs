@@ -3,6 +3,9 @@
 //! A hub that has streams gets one message per applied batch. That is sent before any client has a
 //! response to the batch, so every hub sees it before that client's next request. The store never
 //! waits for a hub: one that is far behind gets only the new revision, without the events.
+//!
+//! `V3Feed` calls `publish` or `skip_to` as the Raft replica applies entries. Each client's Watch
+//! call uses a `WatchStream` from `open`. The actor itself is `FanOut`.
 
 pub(crate) mod fan_out;
 pub(crate) mod pages;
@@ -65,6 +68,7 @@ impl Watches {
             hubs.all.len() - 1
         });
         let (id, actor) = (hubs.next_stream, hubs.all[hub].actor.clone());
+        // A hub without streams gets no messages, so bring it up to date.
         if hubs.all[hub].streams == 0 {
             actor.do_send(Input::SkipTo { revision: hubs.revision, compacted: hubs.compacted });
         }
@@ -132,6 +136,7 @@ pub struct WatchStream {
     actor: Addr<FanOut>,
     batches: mpsc::UnboundedReceiver<Batch>,
     batch: std::vec::IntoIter<Response>,
+    /// Whether the hub has been asked for the next batch, which has not arrived yet.
     has_demand: bool,
     /// The last event of the response that was returned last. If it comes from a page of history,
     /// holding it keeps that page's memory reserved while the transport sends a copy.

@@ -1,8 +1,12 @@
-//! Reads history for lagging watchers, in bounded memory.
+//! Reads history in bounded memory, for *lagging* etcd v3 watchers, whose next events are only in
+//! the store. The watch actor (`fan_out.rs`) calls `Pages::read`, and a `Fetch` says what to read.
 //!
 //! A *page* is a batch of events from whole revisions. Each watcher's connection copies it, so it
 //! reserves memory for each watcher until it has been sent. A revision that exceeds the watchers'
 //! memory budget is read in chunks, if its watcher accepts fragments.
+//!
+//! The *pool* is the free memory from which all responses reserve. Large pages also take from a
+//! *share*, the smaller budget `v3_watchers`. A *turn* is a slot in a limit on concurrent reads.
 
 use std::sync::Arc;
 
@@ -104,6 +108,8 @@ impl Pages {
         }
     }
 
+    /// Reads a page above `SMALL_BYTES`. Its size is unknown, so `ReadSteps` raises the memory
+    /// limit at each attempt. If no limit suffices, the returned page cancels the watcher.
     async fn read_large(&self, mut fetch: Fetch, encoding: Encoding) -> Result<Page, Error> {
         let shares = self.context.memory();
         let deadline = Instant::now() + RESPONSE_TIMEOUT;
@@ -124,7 +130,8 @@ impl Pages {
                     let page = result?;
                     let bytes = pooled_bytes(page.size_bytes(), encoding);
                     memory.shrink_with_pool(page.size_bytes(), bytes);
-                    // Leave the share if possible, which a few dozen stalled watchers would fill.
+                    // Move the reservation to `small_pages` if possible, because a few dozen
+                    // stalled watchers would fill the share.
                     let is_small = page.size_bytes() <= LARGE_BYTES;
                     let moved = is_small.then(|| shares.small_pages.try_reserve(bytes)).flatten();
                     return Ok(with_memory(page, moved.unwrap_or(memory), encoding));
@@ -137,6 +144,8 @@ impl Pages {
         }
     }
 
+    /// Runs a fetch on a blocking thread. That thread holds `turn` until the read ends, even if the
+    /// caller is dropped.
     async fn run<Turn: Send + 'static>(
         &self,
         fetch: Fetch,

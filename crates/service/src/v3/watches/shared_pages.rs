@@ -1,7 +1,9 @@
-//! Lets watchers that wait for the same page of history share one read.
+//! Lets etcd v3 watchers that wait for the same *page* (a batch of old events from the store) share
+//! one read. In `pages.rs`, a watcher calls `join` before it queues to read. At its turn it tries
+//! `page`, and otherwise reads the page itself and calls `offer`.
 //!
 //! After a failure, many clients watch the same range again from the same revision. A page is kept
-//! only while other watchers wait for it, and has its own reservation meanwhile.
+//! only while other watchers wait for it, and has its own memory reservation meanwhile.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -35,7 +37,7 @@ impl SharedPages {
 }
 
 impl Waiter<'_> {
-    /// The page, if another watcher has read it.
+    /// The page, if another watcher has read it and it does not go beyond this fetch's revisions.
     pub fn page(&self) -> Option<Page> {
         let all = lock(&self.pages.0);
         let (page, _) = all[&self.key].page.as_ref()?;
