@@ -89,6 +89,8 @@ impl Disk {
         Disk::of(log).map_err(|error| not_opened(path, error))
     }
 
+    /// Wraps an open log. If the format stamp shuts out all releases that need the engine's
+    /// original file layout, the log switches to the upgraded layout.
     fn of(log: Log) -> Result<Disk, Error> {
         let stamp = log.get(Space::Owner.number(), FORMAT.as_bytes())?;
         if stamp.is_some_and(|stamp| allows_upgraded_log(&stamp)) {
@@ -120,12 +122,13 @@ impl Disk {
     ///
     /// If the store is corrupt, which a power cut cannot cause.
     pub fn simulated(directory: &SimulatedDirectory, segment_bytes: u32) -> Disk {
+        // 1 is the ID of a new log, which a real disk generates randomly.
         let opened = Log::open(directory.clone(), segment_bytes, 1);
         opened.and_then(|(log, _)| Disk::of(log)).unwrap_or_else(|error| panic!("{error}"))
     }
 
-    /// Records how far the store is durable. The next start then takes damage to the last write for
-    /// corruption, and not for a write that a power cut has interrupted.
+    /// Records how far the store is durable. If the last write is then found incomplete, the next
+    /// start reports corruption, instead of discarding it as interrupted by a power cut.
     pub fn mark(&self) -> Result<(), StoreError> {
         self.0.mark().map_err(broken)
     }
@@ -219,7 +222,7 @@ impl Disk {
         &self.0
     }
 
-    /// The space that is kept free, in addition to the reserve, for compacting a segment.
+    /// The disk space that is kept free for compacting a segment, in addition to `RESERVE_BYTES`.
     pub fn cleaning_bytes(&self) -> u64 {
         self.0.cleaning_bytes()
     }
@@ -291,6 +294,7 @@ impl Disk {
     }
 }
 
+/// Panics if `space` is a state that does not exist, which would otherwise look like an empty one.
 fn check_state(space: Space, contains: impl FnOnce(&[u8]) -> bool) {
     let Space::State(number) = space else { return };
     assert!(contains(&number.to_be_bytes()), "{space:?} does not exist");

@@ -1,4 +1,7 @@
 //! The ordered maps on a disk (`Space`), and batches of changes to them (`Writes`).
+//!
+//! A store belongs to either a CASPaxos acceptor or a Raft replica. Its owner fills a `Writes` and
+//! passes it to `Disk::commit`. A *state* is one copy of a replica's state machine data.
 
 use std::ops::Range;
 

@@ -1,5 +1,9 @@
 //! Writes the rows of an arriving snapshot into a new *state*: a second copy of the state machine's
 //! data in the store. The current copy stays in use meanwhile.
+//!
+//! A Raft follower that receives a snapshot calls `SnapshotSink::write` for each chunk, and then
+//! `finish`. The snapshot is a magic number and a sequence of *frames*: a header, *blocks* of rows
+//! (key-value pairs), and an empty frame at the end. `format.rs` has the details.
 
 use bytes::BytesMut;
 
@@ -35,6 +39,7 @@ pub enum SnapshotError {
 
 /// Takes the bytes of one snapshot, in order. After an error it must be dropped.
 pub struct SnapshotSink {
+    /// The new state that is being filled.
     staged: Staged,
     total_bytes: u64,
     received_bytes: u64,
@@ -43,6 +48,7 @@ pub struct SnapshotSink {
     blocks: u64,
     /// The received bytes that do not make up a whole frame yet.
     rest: BytesMut,
+    /// Verifies the frames' checksums, each of which depends on the previous one.
     chain: Chain,
     has_magic: bool,
     has_ended: bool,
@@ -65,7 +71,9 @@ impl SnapshotSink {
         })
     }
 
-    /// Like `new`, but saves memory by storing each block as one row ([packed](Staged::is_packed)).
+    /// Like `new`, but stores each block as one row ([packed](Staged::is_packed)), because every
+    /// row takes index memory. The blocks are *unpacked* into rows once the old state has been
+    /// dropped.
     pub fn packed(disk: &Disk, total_bytes: u64) -> Result<Self, SnapshotError> {
         let mut sink = SnapshotSink::new(disk, total_bytes)?;
         sink.staged.is_packed = true;

@@ -1,4 +1,9 @@
-//! Streams a snapshot from a view of the store, in the [format](super::format) for members.
+//! Streams a Raft snapshot from a *view* (a consistent read) of the store, for sending to another
+//! member. No snapshot file is written: `read_at` encodes the bytes on demand.
+//!
+//! The [format](super::format) is a magic number and a sequence of *frames*: a header, *blocks* of
+//! rows (key-value pairs), and an empty frame at the end. Each frame's checksum depends on the
+//! previous one (`Chain`). So reading can go back only to a saved position (a *mark*).
 
 use bytes::Bytes;
 
@@ -97,6 +102,7 @@ impl SnapshotSource {
         if offset >= self.total_bytes {
             return Ok(Bytes::new());
         }
+        // `offset` is before the buffered bytes, so rewind to the nearest mark or to the start.
         if offset < self.cursor.offset - self.buffer.len() as u64 {
             let mark = self.marks.iter().rfind(|mark| mark.offset <= offset);
             self.buffer = if mark.is_some() { Vec::new() } else { self.start.clone() };
@@ -104,6 +110,7 @@ impl SnapshotSource {
         }
         let end = self.total_bytes.min(offset.saturating_add(max_bytes as u64));
         loop {
+            // The buffer ends at the cursor. Drop its bytes that come before `offset`.
             let unwanted =
                 self.buffer.len() as u64 + offset.min(self.cursor.offset) - self.cursor.offset;
             self.buffer.drain(..unwanted as usize);

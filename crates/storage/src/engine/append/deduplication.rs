@@ -1,7 +1,11 @@
 //! Finds puts that repeat recently written bytes, so that they can be stored as references.
 //!
-//! A writer offers the parts of its values that it expects to write again. Matches are compared
-//! byte by byte, so a wrong expectation costs time but never changes a value.
+//! A writer *offers* the parts of its values that it expects to write again, as when a value goes
+//! first into the Raft log and then into the applied state. For each commit, `Log::append` calls
+//! `take_matches` before it writes, and `add` afterwards. A reference can point only into its own
+//! *segment* (one of the store's append-only files).
+//!
+//! Matches are compared byte by byte, so a wrong expectation costs time but never changes a value.
 
 use std::collections::VecDeque;
 
@@ -48,6 +52,7 @@ impl RecentValues {
         let Change::Put { value, .. } = change else { return };
         for part in parts.iter().filter(|part| part.len() >= MIN_PART_BYTES) {
             let Some(position) = slice_position(value, part) else { continue };
+            // The value is the last field of its record, so count back from the record's end.
             let offset = place.offset + place.bytes - (value.len() - position) as u32;
             self.parts.push_back((part.clone(), offset));
             self.size_bytes += part.len();
@@ -91,6 +96,7 @@ impl RecentValues {
             let count = if windows.len() <= MAX_REST_BYTES { windows.len() } else { 0 };
             windows.take(count).map(move |(position, window)| ((number, position), short, window))
         });
+        // Compare both ends first, which rejects most candidates cheaply.
         let likely = candidates.take(MAX_POSITIONS).filter(|(_, short, window)| {
             short.first_chunk::<32>() == window.first_chunk()
                 && short.last_chunk::<32>() == window.last_chunk()

@@ -19,8 +19,11 @@ use crate::engine::index::RecordLocation;
 use crate::engine::read::shared_state::FrameBytes;
 
 impl State {
-    /// Appends changes in memory, and returns their frame's sequence number and their places.
-    /// [Publish](Shared::publish) them and add them to `unindexed` before releasing the state.
+    /// Appends changes in memory, and returns their frame's sequence number and their places. `log`
+    /// is the log's ID and its segment size.
+    ///
+    /// Before releasing the state, [publish](Shared::publish) the changes to readers, and add them
+    /// to `unindexed`, the summaries from which the segments' index files are written.
     pub fn append(
         &mut self,
         changes: &[Change<'_>],
@@ -39,6 +42,7 @@ impl State {
         if is_new {
             self.close_last(log_id);
         }
+        // The changes join the open frame, or begin a frame in this segment, or in the next one.
         let (segment, end) = match open_end {
             Some(open_end) if !is_new => (self.segment, open_end),
             _ if fits(end(self.offset, 0)) => (self.segment, end(self.offset, 0)),
@@ -102,6 +106,7 @@ impl State {
             sequence: frame.sequence,
             segment,
             body_bytes: body_bytes as u32,
+            // `Header::write` counts them.
             zero_sectors: 0,
             previous: self.link.sum,
             body_sum,

@@ -9,6 +9,8 @@
 //! Several fields belong to background maintenance. *Cleaning* copies a segment's live records, so
 //! that the segment can be removed. A *mark* is a periodic update of the manifest, the file that
 //! records how far the log is durable. The *reserve* is disk space that is kept free.
+//!
+//! `is_planted!` guards a deliberate bug that only tests can enable.
 
 mod deduplication;
 mod frames;
@@ -59,6 +61,7 @@ const MAX_BUFFER_BYTES: usize = 8 << 20;
 /// What all handles of a log share.
 pub struct Shared {
     pub directory: Box<dyn Directory>,
+    /// Whether the log's directory or files were deleted, moved or mounted over (*displaced*).
     pub displacement: Displacement,
     pub log_id: u64,
     pub segment_bytes: u32,
@@ -79,7 +82,7 @@ pub struct Shared {
     pub wanted_bytes: AtomicU64,
     /// The free space that the latest call of `Log::has_space_for` set aside for its caller.
     pub promised_bytes: AtomicU64,
-    /// Whether an upgrade of the layout was requested.
+    /// Whether a switch to the newer on-disk layout, which old releases cannot read, was requested.
     pub wants_upgrade: AtomicBool,
     /// Whether the upgraded layout is durable.
     pub is_upgraded: AtomicBool,
@@ -113,6 +116,7 @@ pub struct State {
     pub sizes: BTreeMap<u32, Sizes>,
     /// The segment that is being cleaned.
     pub cleaning: Option<u32>,
+    /// Slows writers while cleaning cannot keep up with them.
     pub throttle: Throttle,
     /// The number of marks (periodic updates of the manifest) since the last commit.
     pub idle_marks: u8,
@@ -260,7 +264,8 @@ impl Shared {
         }
     }
 
-    /// Frees the memory of views that have ended. The next commit would too, but may be far off.
+    /// Frees the memory of *views* (read snapshots) that have ended. The next commit would too, but
+    /// may be far off.
     pub fn free_ended_views(&self) {
         let has_any = self.readable().index.has_ended_views();
         if has_any {
@@ -290,6 +295,7 @@ impl Shared {
                 continue;
             }
             state.is_writing = true;
+            // Only the last frame can be open. Close it if it is the one to write now.
             if state.frames.len() == 1 {
                 state.close_last(self.log_id);
             }

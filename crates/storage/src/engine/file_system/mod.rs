@@ -1,5 +1,6 @@
-//! The file system interface of a log, and its implementation for real files. Real directories are
-//! in `real.rs`.
+//! The file system interface of the storage engine (the *log*), and its implementation for real
+//! files. Real directories are in `real.rs`. Tests use `simulated.rs`, whose files lose unsynced
+//! data in a simulated power cut. A *segment* is one of the log's fixed-size data files.
 
 pub(crate) mod displacement;
 pub(crate) mod nonblocking;
@@ -55,12 +56,13 @@ pub trait Directory: Send + Sync + 'static {
     /// A file's path, for messages.
     fn path(&self, name: &str) -> PathBuf;
 
-    /// Whether the path at which the directory was opened still leads to it. An error may pass.
+    /// Whether the path at which the directory was opened still leads to it. An error may be
+    /// transient, and so proves nothing.
     fn is_at_its_path(&self) -> io::Result<bool> {
         Ok(true)
     }
 
-    /// Whether a name in the directory still leads to this open file. An error may pass.
+    /// Whether a name in the directory still leads to this open file. An error may be transient.
     fn holds(&self, _name: &str, _file: &dyn File) -> io::Result<bool> {
         Ok(true)
     }

@@ -1,4 +1,5 @@
-//! An open directory of the file system.
+//! `RealDirectory`, an open directory of the file system, such as a node's data directory. It
+//! implements the storage engine's `Directory` trait, which tests replace with a simulation.
 //!
 //! Every operation goes through the directory's handle (`openat` and its relatives). So a rename of
 //! the directory, or a disk that is mounted over it, cannot redirect a write to other files.
@@ -209,7 +210,8 @@ impl Directory for RealDirectory {
     }
 }
 
-/// Whether a lookup has found the expected file. An error that may pass proves nothing.
+/// Whether a lookup has found the expected file. A missing path means no. Other errors are
+/// returned, because they may be transient.
 fn is_same(found: io::Result<FileId>, expected: FileId) -> io::Result<bool> {
     use io::ErrorKind::{NotADirectory, NotFound};
     match found {

@@ -1,4 +1,6 @@
-//! The manifest, which records the segments that must exist and a frame that was durable.
+//! The *manifest*, a small file that records which *segments* (the storage engine's data files)
+//! must exist, and the latest *frame* (one synced write) that is known to be durable. Recovery
+//! checks the segments against it.
 //!
 //! Without it, a lost segment would look like one that never existed. It has two slots, which are
 //! written alternately. Each has a write counter (*turn*); a gap between them reveals a lost write.
@@ -105,6 +107,7 @@ impl Manifest {
         }
     }
 
+    /// Whether the fields are in range. Segments are numbered from 1.
     fn is_possible(&self) -> bool {
         (1..=self.last).contains(&self.first)
             && self.turn <= MAX_SEQUENCE

@@ -1,4 +1,7 @@
-//! Records, the encoded changes that follow each other in a frame's body.
+//! The on-disk format of a *record*, which encodes one `Change`. The storage engine writes records
+//! back to back in a *frame* (one synced write), within a *segment* (one of its data files). A
+//! *space* is one of the store's ordered maps. A *reference* replaces a value that repeats earlier
+//! bytes of the same segment.
 //!
 //! | bytes | field |
 //! |---|---|
@@ -90,7 +93,8 @@ impl<'a> Change<'a> {
         Self::write_parts((REFERRING, space, key, &reference.encode()), to, segment, offset);
     }
 
-    /// Encodes a removal for an index file, with `note` as its value. `read` ignores the note.
+    /// Encodes a removal for an index file (a segment's summary), with `note` as its value. `read`
+    /// ignores the note. The position in the checksum is segment 0, offset 0.
     pub(crate) fn write_noted(&self, note: &[u8], to: &mut Vec<u8>) {
         let (kind, space, key, _) = self.parts();
         Self::write_parts((kind, space, key, note), to, 0, 0);

@@ -1,5 +1,10 @@
-//! Scans a segment file frame by frame (a frame is one synced batch of records), and verifies that
-//! each frame names the sequence number and checksum of the previous one.
+//! Scans a *segment*, one of the storage engine's data files, frame by frame. A *frame* is one
+//! synced batch of records, and names the sequence number and checksum of the previous frame.
+//! Recovery and background maintenance call `scan`, which verifies that chain.
+//!
+//! A segment is all zeros before it is written. So its frames end at the first zero sector, or at a
+//! *torn* frame, which a power cut has left partly written. `is_planted!` guards a deliberate bug
+//! that only tests can enable.
 
 use std::io;
 

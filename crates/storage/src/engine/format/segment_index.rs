@@ -20,6 +20,11 @@
 //! The removal of one key may have an 8-byte value: the range of segments that may hold earlier
 //! puts of that key. Once those segments are gone, [deletes files](crate::engine::format::deletes)
 //! can omit it.
+//!
+//! A *segment* is one of the storage engine's data files, and is *sealed* once it takes no more
+//! writes. A *frame* is one synced write, and a *place* is a record's position. *Cleaning* copies a
+//! segment's live records and removes the segment. In this file, `Unindexed` collects a segment's
+//! summary in memory, `Writer` writes the index file, and `Indexed` reads it.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -99,7 +104,8 @@ impl Unindexed {
         }
     }
 
-    /// Keeps only the removals whose range of segments is unknown or satisfies `offline`.
+    /// Keeps only the removals that may still cancel a put: their range of segments is unknown, or
+    /// `offline` returns true for it, which means that one of those segments still exists.
     pub fn retain_removals(&mut self, offline: impl Fn(Range<u32>) -> bool) {
         let mut kept = Removals::default();
         for Removal { place, cancelled } in self.removals.iter() {
@@ -147,6 +153,7 @@ fn write_record(
     }
 }
 
+/// A record of the file: its change, its place, and for a removal the segments that it may affect.
 type Listed<'a> = (Change<'a>, RecordLocation, Option<Range<u32>>);
 
 /// Parses one record that [`write_record`] wrote, if it is complete. Values are empty.

@@ -1,4 +1,6 @@
-//! Builds the index while a log is opened.
+//! Builds the in-memory index, which maps each key to the position (*place*) of its newest record.
+//! Recovery calls `push` for every stored change in order, and then `finish`. A *space* is one of
+//! the store's ordered maps.
 
 use std::collections::BTreeMap;
 
@@ -35,6 +37,7 @@ impl Builder {
                 self.merge(space);
                 let mut garbage = Garbage::default();
                 self.index.apply(change, place, &mut garbage);
+                // Packed keys share interned parts (*names*), which the removed keys must release.
                 let names = garbage.places.iter().flat_map(|places| places.name_ids());
                 names.for_each(|id| self.index.names.release(id));
                 return;
@@ -64,7 +67,8 @@ impl Builder {
 
     fn merge(&mut self, space: u32) {
         let Some(mut changes) = self.pending.remove(&space) else { return };
-        // Keep only the newest change of each key.
+        // Keep only the newest change of each key: the sort is stable, and `dedup_by` keeps the
+        // first.
         changes.reverse();
         changes.sort_by(|one, other| one.0.cmp(&other.0));
         changes.dedup_by(|one, other| one.0 == other.0);

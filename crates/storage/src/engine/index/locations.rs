@@ -1,8 +1,13 @@
-//! `RecordLocations` maps the keys of one space to the positions of their records.
+//! `RecordLocations` maps the keys of one *space* (one ordered map of the store) to the positions
+//! (*places*) of their records on disk. It is the in-memory index of that space.
 //!
 //! A key is [packed](super::packed_key) if it has a suitable shape and no other packed key has the
 //! same first bytes (its *head*). All other keys are stored unpacked (*whole*) in a B-tree. No key
 //! is in both collections, and none moves between them while it exists.
+//!
+//! Packing saves memory: a packed key is a `Record`, a row of integers that includes its place. The
+//! user's key within it (the *name*) is stored once in an `Interner`, which callers pass as
+//! `names`.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, btree_map};
@@ -141,7 +146,8 @@ impl RecordLocations {
         assert!(self.dense_keys <= self.whole.len(), "only present keys count as dense");
     }
 
-    /// Adds keys that are in order and cannot be packed.
+    /// Adds keys that are in order and cannot be packed. `count` is an upper bound on their number.
+    /// Many keys are merged in bulk, which rebuilds the whole tree; a few are inserted one by one.
     pub fn extend_whole(
         &mut self,
         entries: impl Iterator<Item = (IndexKey, RecordLocation)>,
@@ -257,7 +263,8 @@ impl RecordLocations {
         self.packed.iter().filter_map(|record| name_id(&record))
     }
 
-    /// Examines up to `budget` keys, and visits those stored in `segment`. Returns where to resume.
+    /// Examines up to `budget` keys, and visits those whose record is in the data file `segment`.
+    /// Returns where to resume, or `None` at the end. The packed keys come first.
     pub fn search(
         &self,
         segment: u32,

@@ -136,6 +136,7 @@ impl ViewOverlay {
         Arc::strong_count(&self.token) == 1
     }
 
+    /// Saves a key's place from before a change, unless the view has saved an earlier one.
     fn note(
         &mut self,
         space: u32,
@@ -175,6 +176,7 @@ impl Index {
             Change::Put { space, key, .. } => drop(self.replace(space, key, Some(place))),
             Change::Remove { space, key } => {
                 let removed = self.replace(space, key, None);
+                // `since` is the oldest segment that may hold a put of this key.
                 return Some(removed.map_or(0..0, |put| put.since..put.segment + 1));
             }
             Change::RemoveBefore { space, key } => {
@@ -255,7 +257,7 @@ impl Index {
         }
     }
 
-    /// Records that cleaning has copied a key's record to a new place.
+    /// Records that *cleaning*, which empties a segment to remove it, has copied a key's record.
     pub fn relocate(&mut self, change: &Change<'_>, place: RecordLocation) {
         let Change::Put { space, key, .. } = *change else { return };
         let moved = |old: Option<RecordLocation>| RecordLocation {

@@ -1,9 +1,15 @@
 //! Packs keys that begin with a number into fixed-size rows of integers, to save index memory.
 //!
-//! Most keys of a large store are Raft log indices and row keys of `mvcc`. A history row's key has
-//! a *head* (its first 14 bytes, with the revision), a *name* (the user's key, length-prefixed) and
-//! a *tail* (a few numbers). A `Record` holds the head, the tail and the ID of the name, which is
-//! stored once for all versions. Packing is lossless, so misjudging a key only costs memory.
+//! Most keys of a large store are Raft log indices and the keys of `mvcc`, the etcd v3 keyspace,
+//! which stores one *history row* per change. A history row's key has three parts:
+//!
+//! - The *head* is 14 bytes: a tag byte, the revision (8), the change's number in that revision
+//!   (4), and the kind of change (1), which is 0 for a put.
+//! - The *name* is the user's key, after its length as a varint.
+//! - The *tail* is a few varints, such as a put's create revision, mod revision and version.
+//!
+//! A `Record` holds the head, the tail and the ID of the name, which is stored once for all
+//! versions. Packing is lossless, so misjudging a key only costs memory.
 
 use kv::packed::{Interner, read_varints, write_varint};
 
@@ -14,6 +20,8 @@ pub type Record = [u64; FIELDS];
 /// The first bytes of a key, padded with zeros. Different heads sort like their keys.
 pub type Head = [u64; HEAD_FIELDS];
 
+// The layout of a `Record`. `NAME` to `SINCE_AND_BYTES` are field numbers. `NAME` holds the name's
+// ID plus one, or 0 for none. The last three fields are the `RecordLocation`.
 pub const FIELDS: usize = 13;
 pub const HEAD_FIELDS: usize = 3;
 const NAME: usize = 3;
@@ -75,6 +83,7 @@ impl<'a> PackedKey<'a> {
     /// Whether `new` packs this key.
     #[inline]
     pub fn accepts(key: &[u8]) -> bool {
+        // Eight bytes that begin with 0 are a big-endian number, such as a Raft log index.
         let is_numbered =
             matches!(key, [LEASE_ROW | HISTORY_ROW | TIME_ROW, ..] | [0, _, _, _, _, _, _, _]);
         is_numbered && key.len() <= HEAD_BYTES + Interner::MAX_BYTES
@@ -82,6 +91,7 @@ impl<'a> PackedKey<'a> {
 
     fn split(key: &'a [u8]) -> Self {
         let rest = key.get(HEAD_BYTES..).unwrap_or_default();
+        // The name includes its length, a varint of one or two bytes.
         let name_bytes = match (key[0], rest) {
             (HISTORY_ROW, [length @ ..0x80, ..]) => 1 + usize::from(*length),
             (HISTORY_ROW, [low, high, ..]) => {
@@ -95,6 +105,7 @@ impl<'a> PackedKey<'a> {
         };
         let parts = rest.split_at_checked(name_bytes);
         let parts = parts.and_then(|(name, tail)| Some((name, read_tail(tail)?)));
+        // If the key has an unexpected shape, everything after its head counts as the name.
         let (name, tail) = parts.unwrap_or((rest, Tail::default()));
         let head = head_of(key);
         PackedKey { head, name, tail: toggle_revision(&head, tail), length: key.len() as u16 }

@@ -175,6 +175,7 @@ impl Log {
         }
     }
 
+    /// Delays a writer briefly while cleaning cannot keep up with the writes.
     fn wait_for_cleaning(&self, changes: &[Change<'_>]) {
         let size_bytes: usize = changes.iter().map(Change::size_bytes).sum();
         let max_delay = self.shared.lock().throttle.charge(size_bytes as u64);
@@ -187,6 +188,9 @@ impl Log {
         }
     }
 
+    /// Adds the changes to a *frame* (the batch for one write and sync) in memory, and shows them
+    /// to readers. Returns the frame's sequence number. If the room is used up, it preallocates
+    /// more and tries again.
     fn append(&self, changes: &[Change<'_>], parts: &[Bytes]) -> Result<u64, Error> {
         let mut offers = self.shared.offers.lock().expect("nothing panics during a change");
         let matches = offers.take_matches(changes, parts);
@@ -299,10 +303,12 @@ impl Log {
         lock(&self.maintenance).mark_periodically()
     }
 
-    /// Clears the on-disk flag behind [`Log::was_torn`], and prepares the flag's file. A later
-    /// `open` that removes an incomplete last write sets the flag, which survives restarts until
-    /// the next call. If the file cannot be created, as on a full disk, the error is ignored, and
-    /// `was_torn` is then true only after the `open` that removed the write.
+    /// Resets the on-disk flag behind [`Log::was_torn`]. The log's owner calls this once it has
+    /// durably recorded any torn tail, since the discarded write may have been acknowledged.
+    ///
+    /// A later `open` that removes a torn tail sets the flag, which survives restarts until the
+    /// next call. If the flag's file cannot be created, as on a full disk, the error is ignored,
+    /// and `was_torn` is then true only after the `open` that removed the write.
     pub fn guard_tail(&self) {
         let _ = tail_guard::arm(&*self.shared.directory);
     }

@@ -2,6 +2,11 @@
 //! are durable there the segment is removed. Each call of `clean` does one bounded step: it
 //! searches for live records, moves them, waits for older read views to end, saves the segment's
 //! deletes, or removes the segment.
+//!
+//! A *segment* is one of the storage engine's append-only files, and is *sealed* once it takes no
+//! more writes. Its deletes may cancel puts in older segments, so unless it is the oldest, they are
+//! saved in a *deletes file*. Its *summary* (`Unindexed`) lists its puts and deletes. `policy.rs`
+//! chooses the segment. `is_planted!` guards a deliberate bug that only tests can enable.
 
 use std::sync::atomic::Ordering;
 use std::vec::IntoIter;
@@ -111,11 +116,15 @@ impl Maintenance {
             }
             return Ok(done);
         };
+        // Finish the segment's index file first: its writer has taken the summary that is needed
+        // here.
         if self.indexing.as_ref().is_some_and(|indexing| indexing.search.segment == segment) {
             return self.make_index_file();
         }
         let is_oldest = segment == self.manifest.first;
         let live_bytes = self.shared.readable().index.live_bytes_in(segment);
+        // The oldest segment needs no deletes file. Without live records, it needs no summary at
+        // all.
         let mut content = if is_oldest && live_bytes == 0 { None } else { self.recall(segment) };
         let search = Search::new(segment, content.as_mut().and_then(|it| it.puts.take()));
         let deletes = match content {
@@ -265,6 +274,7 @@ impl Maintenance {
         let sequence = self.append_copies(&chosen, &values)?;
         let mut state = self.shared.lock();
         state.throttle.note_copied(chosen.iter().map(|(.., place)| u64::from(place.bytes)).sum());
+        // Postpone the sync if cleaning is urgent or no writer is active, to copy more per sync.
         let may_wait =
             (self.is_urgent || state.is_idle()) && state.unwritten_bytes() < URGENT_SYNC_BYTES;
         drop(state);
@@ -295,6 +305,7 @@ impl Maintenance {
             drop(state);
             match appended {
                 Ok((sequence, _)) => return Ok(sequence),
+                // The preallocated space is used up. `true` forces more to be allocated.
                 Err(NoSpace) => self.make_room(true)?,
             };
         }

@@ -1,6 +1,11 @@
 //! Writes index files, which list a segment's keys so that startup need not read the segment. The
 //! keys come from memory, and are written in chunks. Rereading the whole segment would take a tenth
 //! of a second, on all nodes of a cluster at the same moment.
+//!
+//! A *segment* is one of the storage engine's append-only files, and is *sealed* once it takes no
+//! more writes. *Cleaning* copies a segment's live records and removes it. `Maintenance::tidy`
+//! calls in here for one bounded step at a time. `is_planted!` guards a deliberate bug that only
+//! tests can enable.
 
 use std::io;
 use std::sync::atomic::Ordering;
@@ -56,6 +61,8 @@ impl Maintenance {
         (!is_sealed_alone || !self.stats().has_excess_garbage()).then_some(segment)
     }
 
+    /// Takes one step: writes a full chunk, or collects the segment's removals, then its live puts,
+    /// and at last completes the file.
     fn index_some(&mut self, segment: u32) -> io::Result<()> {
         let Indexing { mut search, mut writer, file } = match self.indexing.take() {
             Some(indexing) => indexing,

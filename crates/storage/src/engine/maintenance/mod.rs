@@ -4,6 +4,10 @@
 //! Under load, garbage may grow to half the size of the live data. The store is cleaned more
 //! thoroughly when it is idle, or on `etcdctl defrag`. Cleaning frees no space that a running read,
 //! backup or snapshot still needs.
+//!
+//! A *segment* is one of the storage engine's append-only files, and the *manifest* lists them. An
+//! *index file* lists a segment's keys, to speed up startup. A *deletes file* keeps the deletes of
+//! a removed segment. The *spare* is a removed segment's file that is zeroed for reuse.
 
 mod cleaning;
 mod indexing;
@@ -132,10 +136,12 @@ impl Maintenance {
         self.shared.check()?;
         self.shared.free_ended_views();
         self.check_fullness()?;
+        // Switch to the newer on-disk layout, if that was requested.
         if self.upgrade()? {
             return Ok(Done::Step);
         }
-        // Preallocation goes first, because writers block when the space runs out.
+        // Preallocation goes first, because writers block when the space runs out. With `false`, it
+        // acts only if little room is left.
         let room = self.make_room(false);
         self.is_urgent = self.stats().is_urgent();
         // Stop after preallocating, unless cleaning is urgent: fast writers would starve cleaning.

@@ -9,6 +9,9 @@
 //!
 //! Under load, garbage may reach half the live data. While the log rests, or on request, it is
 //! cleaned *thoroughly*: every segment that is at least one eighth garbage is cleaned.
+//!
+//! A *segment* is one of the storage engine's append-only files, and the *active* one takes the
+//! writes. *Garbage* is the records that were overwritten or deleted. Start at `choose`.
 
 use crate::engine::format::segment_index::Sizes;
 
@@ -57,11 +60,14 @@ pub struct CleaningStats {
     pub free_bytes: u64,
     /// Whether segments other than the oldest can be removed.
     pub is_upgraded: bool,
+    /// Whether nothing at all has been committed lately.
     pub is_idle: bool,
     /// The segments up to this one are to be cleaned thoroughly. It is `u32::MAX` if the only
     /// reason is that the log rests, which means that little was committed for some seconds.
     pub thorough_upto: Option<u32>,
+    /// Whether a removed segment's file is waiting to be reused.
     pub has_spare: bool,
+    /// Whether the previous cleaning took the oldest segment.
     pub has_cleaned_oldest: bool,
 }
 
@@ -89,6 +95,7 @@ impl CleaningStats {
         chosen.filter(|_| is_due).or_else(wasteful).map(|segment| segment.number)
     }
 
+    /// Whether the disk has room for the segment's copies and for its deletes file.
     fn fits(&self, segment: &Segment) -> bool {
         let cost = self.cost(segment);
         cost <= self.available_bytes && cost - segment.live_bytes <= self.free_bytes
@@ -173,6 +180,7 @@ impl CleaningStats {
         let index_bytes: u64 = self.sealed.iter().map(|segment| segment.sizes.index_bytes).sum();
         // An idle log has time to clean more, so its active segment counts as overhead too.
         let overhead = index_bytes + if self.is_idle { self.segment_bytes } else { 0 };
+        // Overhead takes at most 40% of the allowance, and leaves at least 40% of the live size.
         allowed - overhead.min(allowed * 2 / 5).min(allowed - self.live_bytes * 2 / 5)
     }
 

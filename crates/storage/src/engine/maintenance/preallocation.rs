@@ -1,8 +1,12 @@
-//! Preallocates the space (*room*) into which writers append, and adds segments for it.
+//! Preallocates the space (*room*) into which writers append, and adds *segments* (the storage
+//! engine's fixed-size files) for it. The room is zeroed and synced in advance, so that the sync of
+//! a *frame* (a batch of commits) only has to write data. Start at `make_room`.
 //!
 //! A removed segment's file (the *spare*) is filled with zeros and reused for a later segment.
 //! Allocating or freeing a file's space costs a commit of the file system's journal, which delays
 //! every sync: by up to 7 ms, and by 40 ms for a whole segment.
+//!
+//! `is_planted!` guards a deliberate bug that only tests can enable.
 
 use std::io;
 use std::sync::Arc;

@@ -1,8 +1,13 @@
-//! Removes a segment that has no live records, without resurrecting the keys that it deleted.
+//! The last steps of cleaning (`cleaning.rs`): removes a *segment*, one of the storage engine's
+//! append-only files, once it has no live records. The keys that it deleted must not reappear when
+//! startup replays the older segments.
 //!
 //! The oldest segment is dropped from the manifest, with the deletes files directly after it, since
 //! no older put remains. Any other segment is replaced by a [file of its
 //! deletes](crate::engine::format::deletes).
+//!
+//! The *manifest* is the file that lists the segments. A removed segment's file may be kept as the
+//! *spare*, for reuse. `is_planted!` guards a deliberate bug that only tests can enable.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -17,6 +22,7 @@ use crate::engine::format::segment_index::Unindexed;
 use crate::engine::format::{deletes, segment, segment_index};
 
 impl Maintenance {
+    /// Starts a segment's deletes file under a temporary name. `content` lists its deletes.
     pub(super) fn begin_deletes(
         &mut self,
         segment: u32,

@@ -1,4 +1,9 @@
-//! The background thread that maintains a log of real files.
+//! The storage engine's background thread. Simulated stores run without it.
+//!
+//! It calls `Maintenance::tidy` for one bounded step at a time, such as preallocating space or
+//! *cleaning* (compacting) a file, and pauses in between. Once a second it *marks*: it records in
+//! the manifest file how far the log is durable. It skips `tidy` while the log is *displaced*,
+//! which means that its directory was deleted, moved or mounted over.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -84,7 +89,9 @@ impl Worker {
 }
 
 /// How long to pause after a step, as a multiple of its duration, to leave disk and CPU to clients.
+/// With 19, maintenance takes 5% of the time; with 2, a third.
 fn pause_factor(state: &State, has_readers: bool) -> u32 {
+    // `idle_marks` counts the marks since the last commit.
     let has_writers = state.idle_marks == 0;
     match has_readers {
         // Only readers are active and no defragmentation was requested, so there is no hurry.

@@ -1,5 +1,9 @@
 //! Reads of an open log. A read finds its records under the index lock, and releases the lock
 //! before it touches the disk. A *view* is a read snapshot; `None` means the current state.
+//!
+//! The *log* is the storage engine, and its in-memory *index* maps each key to a *place*: the
+//! position of its record in a *segment* file. A *space* is one of the store's ordered maps. A list
+//! of `puts` pairs each place with its position in the result, because the reads may be reordered.
 
 use std::cell::Cell;
 use std::ops::Bound;
@@ -171,6 +175,7 @@ impl Shared {
         buffer: &mut Vec<u8>,
         mut take: impl FnMut(usize, &[u8], Value<'_>),
     ) -> Result<(), Error> {
+        // Split the list into runs that ascend within one segment. Each run has one reader.
         let ascents = puts.chunk_by(|(one, _), (next, _)| {
             one.segment == next.segment && one.offset <= next.offset
         });

@@ -1,4 +1,9 @@
-//! Reads values from a segment and verifies their checksums.
+//! Reads values from a *segment* (one of the storage engine's data files) and verifies their
+//! checksums. `lookup.rs` calls it with the *places* (record positions) that it found in the index.
+//!
+//! A put's value is stored either inline, or as a *reference* to identical bytes earlier in the
+//! same segment. `place.bytes` counts the full value either way, so the stored record may be
+//! shorter. `is_planted!` guards a deliberate bug that only tests can enable.
 
 use bytes::{Buf, Bytes};
 use identity::is_planted;
@@ -46,6 +51,7 @@ impl Value<'_> {
 /// Reads the puts of one segment.
 pub struct SegmentReader<'a> {
     pub directory: &'a dyn Directory,
+    /// The segment's bytes: its file, and any recent writes that are still only in memory.
     pub source: &'a Source,
     /// Called before a read has to wait for the disk.
     pub on_miss: &'a dyn Fn(),

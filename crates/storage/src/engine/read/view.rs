@@ -1,4 +1,9 @@
 //! `View`, a read snapshot that sees the log's contents as of one moment.
+//!
+//! The *log* is the storage engine, and a *space* is one of its ordered maps. A view copies
+//! nothing: while it is open, the in-memory index saves the previous record position of each key
+//! that changes. *Cleaning* is the compaction of the log's files (*segments*). The reads themselves
+//! are in `lookup.rs`.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -14,6 +19,7 @@ use crate::engine::index::ViewId;
 /// cannot remove the segments that it may read.
 pub struct View {
     shared: Arc<Shared>,
+    /// The index keeps the view's state for as long as a clone of this `Arc` exists outside it.
     id: Arc<ViewId>,
 }
 

@@ -13,6 +13,11 @@
 //! | a frame that lacks sectors but has a successor, or is recorded as durable | corruption |
 //! | a frame with wrong bytes, from another log or segment, or out of order | corruption |
 //! | a segment that is missing or has the wrong size; an invalid deletes file | corruption |
+//!
+//! `Log::open` calls `recover` and then `mend`. A *torn tail* is a last frame that a power cut left
+//! incomplete. An *index file* lists a segment's keys, so that the segment need not be read. An
+//! *upgraded* manifest has the newer layout, in which one valid slot suffices. `is_planted!` guards
+//! a deliberate bug that only tests can enable.
 
 pub(crate) mod tail_guard;
 
@@ -271,6 +276,8 @@ impl Recovered {
         }
         self.index = index.finish();
         let last = &self.segments[&self.last];
+        // A segment gets an index file or a deletes file only after a later segment has a durable
+        // frame. So the log cannot end in or before such a segment.
         if !self.unindexed.contains_key(&self.last)
             || self.deletes.range(self.last..).next().is_some()
         {
