@@ -1,4 +1,6 @@
-//! The acceptor actor, which serves calls from its store and responds once they are durable.
+//! The CASPaxos acceptor actor. It serves proposers' *calls* (such as prepare and accept) from its
+//! store, and responds once they are durable. The store applies the protocol's rules; this actor
+//! only batches the calls.
 //!
 //! It has its own thread, because it blocks on a disk or on Redis. This results in group commit:
 //! while one group is written and synced, the next one collects in the mailbox.
@@ -21,7 +23,9 @@ pub struct Acceptor {
     /// The messages that arrived since the last group was written.
     group: Vec<ServeAcceptor>,
     group_calls: usize,
+    /// Rate-limits the warning that the store is unreachable.
     unreachable: RepeatedWarning,
+    /// Rate-limits the warning that the store rejects calls.
     refused: RepeatedWarning,
     corruption: CorruptionHandler,
 }
@@ -63,6 +67,7 @@ impl Acceptor {
         let mut calls = Vec::new();
         let mut waiting = Vec::with_capacity(self.group.len());
         for mut message in self.group.drain(..) {
+            // `held` is the batch's memory reservation, which is kept until the batch is served.
             waiting.push((message.calls.len(), message.answer, message.held));
             match calls.is_empty() {
                 true => calls = message.calls,
@@ -83,6 +88,7 @@ impl Acceptor {
                 }
             }
             Err(error @ StoreError::Unreachable { .. }) => {
+                // Dropping `waiting` tells the senders that no replies will come.
                 self.unreachable.note(&self.name, &error);
             }
             Err(error @ StoreError::Broken { .. }) => self.corruption.exit(&self.name, &error),

@@ -1,4 +1,10 @@
-//! Operators' messages to a proposer, and the shared view and saved copy of its configuration.
+//! The administrative messages to a CASPaxos proposer actor, which `proposer/admin.rs` handles.
+//! `ProposerView` shows the proposer's configuration to other threads, and `ConfigurationKeeper`
+//! saves it on disk.
+//!
+//! A *configuration* lists the acceptors and the quorum sizes, and its *epoch* is its number. It
+//! also carries the *feature level*, which is raised once all nodes support newer features, and the
+//! *restore mark*, which says whether a restore from a backup is blocking clients.
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;

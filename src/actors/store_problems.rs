@@ -2,6 +2,10 @@
 //!
 //! The protocol sees only a missing reply or [`Reply::Full`]. Clients and operators need the
 //! store's own reason, such as Redis's `OOM`.
+//!
+//! An *embedded* acceptor (the node's *own*) stores on the local disk, which is queried directly. A
+//! Redis store is wrapped by `observe`, which records its errors. `StoreProblems` also shares the
+//! inputs and the progress of *repair*, which wipes and refills a faulty acceptor.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};

@@ -1,4 +1,10 @@
 //! Handles operators' messages to a proposer, and logs problems with the cluster's membership.
+//!
+//! `self.core` is the CASPaxos state machine, and `handle_events` in `mod.rs` calls the methods
+//! here for its effects. A *configuration* lists the acceptors and quorums, and its *epoch* is its
+//! number. A node may run several proposers (*shards*, or *siblings*). Only the first has the
+//! `keeper`, which saves the configuration, so `keeper.is_some()` also makes the node log a change
+//! only once.
 
 use actix::{Context, Handler, MessageResult};
 use caspaxos::{
@@ -78,7 +84,8 @@ impl Proposer {
         self.unidentified = Some((why, warnings));
     }
 
-    /// Warns about an acceptor whose store is a stale copy.
+    /// Warns about an acceptor whose store is a stale copy. A store's *generation* is a counter
+    /// that the other acceptors record; here `witness` knows a later one than the store reports.
     pub(super) fn found_old_copy(&mut self, old: &StaleStore) {
         let StaleStore { acceptor, told, witness, known } = old;
         let why = format!(
@@ -159,6 +166,8 @@ impl Proposer {
         }
     }
 
+    /// Responds to the caller of a finished garbage collection. A *watermark* is a collection that
+    /// only raises a bound on ballots. If it is incomplete, its caller sees the channel close.
     pub(super) fn collected(&mut self, id: CommandId, collected: Collected) {
         match self.operators.remove(&id) {
             Some(Operator::OfCollection(answer)) => drop(answer.send(collected)),
@@ -200,6 +209,7 @@ impl Handler<Inquire> for Proposer {
         self.link_one(&to, address.as_ref(), ctx);
         self.inquiries.retain(|_, answer| !answer.is_closed());
         self.inquiries.insert(id, answer);
+        // `false`: the call must not wait for a batch to fill.
         self.links[&to].send(CallId::Inquiry(id), call, false);
     }
 }
@@ -217,6 +227,7 @@ impl Handler<Follow> for Proposer {
 
     fn handle(&mut self, Follow(configuration): Follow, ctx: &mut Context<Self>) {
         let (epoch, configuration) = (configuration.epoch, Some(configuration));
+        // Pass it on as a *fence*, the form in which an acceptor reports a newer configuration.
         let fence = Fence { epoch, configuration, ..Fence::default() };
         self.handle_events([Event::FenceLearned(fence)], ctx);
     }

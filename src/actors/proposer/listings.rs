@@ -1,5 +1,9 @@
 //! Listings, which the proposer fetches from the acceptors page by page. `List` returns plain
 //! records. `ListDirectory` returns a v2 directory with its TTLs, and a cursor for watching it.
+//!
+//! A *listing* reads all keys under a prefix. `caspaxos::Listing` merges the pages of a quorum and
+//! decides what to request next; this file sends its calls, and handles timeouts and retries. Start
+//! at `list`, and then read `on_listed`, which receives each reply. "v2" is etcd's v2 API.
 
 use std::time::Duration;
 
@@ -38,7 +42,7 @@ impl Proposer {
     }
 
     /// Restarts the listing if the proposer has learned of a newer configuration or garbage
-    /// collection since it began. Returns false if there is none to restart with.
+    /// collection since it began. Returns false if the listing exists and nothing newer is known.
     pub(super) fn restart_listing(&mut self, id: u64, ctx: &mut Context<Self>) -> bool {
         let Some(in_flight) = self.listings.get(&id) else { return true };
         let (caller, configuration) = (self.core.caller(), self.core.configuration());
@@ -85,7 +89,8 @@ impl Proposer {
         if in_flight.retries_at.is_some() {
             return;
         }
-        // Any other reply counts as no response.
+        // A listing with TTLs gets `Scanned`, whose annotations hold them. Any other reply counts
+        // as no response.
         let (page, annotations) = match reply {
             Some(Reply::Listed(page)) => (Some(page), Vec::new()),
             Some(Reply::Observed(Observed::Scanned(page, all))) => (Some(page), all),
@@ -114,6 +119,7 @@ impl Proposer {
     }
 
     fn ask_for_page(&self, to: &AcceptorId, id: u64, call: Call) {
+        // `false`: the call must not wait for a batch to fill.
         self.links[to].send(CallId::Listing(id), call, false);
     }
 }
@@ -168,6 +174,7 @@ impl Proposer {
     }
 }
 
+/// CASPaxos has no cluster-wide index, so a listing reports the highest index of its keys.
 fn listed(listing: Listing) -> KeyListing {
     let records = listing.into_records();
     let index = records.iter().map(|(_, record)| record.modified_index).max().unwrap_or(0);

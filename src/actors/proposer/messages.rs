@@ -1,4 +1,9 @@
-//! The messages of the v2 API to a proposer, and the clients that wait for them.
+//! The messages that the client APIs and background tasks send to a CASPaxos proposer actor, and
+//! the clients that wait for the results.
+//!
+//! A node may run several proposers (*shards*), each for a part of the keys. Only the first shard
+//! times TTLs and serves watches, so commands on other shards' keys consult it. A *lease* is a
+//! key's TTL, and a *countdown* is its remaining time.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
@@ -62,13 +67,17 @@ pub(crate) struct List {
 /// The expiry state that the first shard, which times all TTLs, shares with other threads.
 #[derive(Default)]
 pub(crate) struct Published {
+    /// Whether the cluster's feature level allows TTLs, directories and watches.
     pub is_enabled: AtomicBool,
+    /// The number of keys whose TTL is being timed.
     pub tracked: AtomicU64,
+    /// The number of keys that this proposer has expired.
     pub expired: AtomicU64,
     /// Whether a key's TTL has run out, or is about to.
     pub expires_soon: AtomicBool,
     /// How long the most overdue key has waited for its deletion to start, in milliseconds.
     pub expiry_lag_ms: AtomicU64,
+    /// The time that the clocks of a majority of the acceptors have reached.
     pub time: super::wall_time::MajorityTime,
 }
 
@@ -121,6 +130,7 @@ pub(crate) struct TimeLeases {
     pub answer: oneshot::Sender<Leases>,
 }
 
+/// Starts a watch of etcd's v2 API, whose events go to `sink`.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(crate) struct StartWatch {
@@ -133,6 +143,7 @@ pub(crate) struct Watcher {
     pub sink: Sink,
     /// Receives the result of starting the watch; `None` once that has been sent.
     pub answer: Option<oneshot::Sender<Result<Indexed<()>, Failure>>>,
+    /// How many times in a row delivery has found the client's queue without room.
     pub retries: u32,
     pub awaits_retry: bool,
 }

@@ -1,6 +1,11 @@
 //! The proposer actor, which does the I/O for the [`Proposer`](caspaxos::Proposer) state
 //! machine (the *core*). `handle_events` feeds it replies and timers, and executes its effects.
 //! Clients' commands enter in `proposer/commands.rs`.
+//!
+//! A *round* runs CASPaxos on one key, and a `Token` identifies it in replies and timers. A *link*
+//! batches the calls to one acceptor. A *listing* reads all keys under a prefix, and an *inquiry*
+//! is a single administrative call to an acceptor. A node may run several proposers (*shards*),
+//! each for a part of the keys.
 
 mod admin;
 pub(crate) mod commands;
@@ -57,8 +62,11 @@ struct Client {
 
 /// A caller that waits for a cluster-wide operation to finish.
 enum Operator {
+    /// Waits for one step of a configuration change.
     OfStep(oneshot::Sender<Result<Epoch, ReconfigurationError>>),
+    /// Waits for a garbage collection of deleted keys.
     OfCollection(oneshot::Sender<Collected>),
+    /// Waits for garbage collection to raise its bound on ballots, which removes no key yet.
     Watermark(oneshot::Sender<sweeps::Raised>),
 }
 
@@ -118,6 +126,7 @@ pub struct Proposer {
     unidentified: Option<(Unidentified, RepeatedWarning)>,
     /// Why self-repair has stopped all rounds.
     halted: Option<String>,
+    /// The time of the earliest scheduled call of `fire_timers`.
     wakes_at: Option<Duration>,
     /// The time of the next check for writes whose clients have disconnected.
     withdraws_at: Duration,
@@ -154,6 +163,8 @@ impl Proposer {
             let cached_bytes = settings.cached_bytes;
             let mut core = caspaxos::Proposer::new(id, cluster, known, settings, seed);
             core.resize_cache(fitted_cache_bytes(&context, cached_bytes));
+            // Stored state may have been replaced while the node was down. So check the cluster ID
+            // with the acceptors, and jump past any ballot that a restored copy may hold.
             core.confirm_cluster();
             core.skip_ballots();
             let mut proposer = Proposer {
@@ -263,6 +274,7 @@ impl Proposer {
                     self.stalls.note_call(now, &to, &call);
                     self.send(&to, token, call, may_wait);
                 }
+                // Background tasks run under reserved keys.
                 Effect::SetTimer { token, after } if token.key.is_reserved() => {
                     self.task_timers.set(now + after, token);
                     self.wake_by(now + after, ctx);
@@ -273,6 +285,7 @@ impl Proposer {
                 Effect::Identified(cluster) => self.identified(cluster),
                 Effect::Unidentified(why) => self.not_identified(why),
                 Effect::FoundOldCopy(old) => self.found_old_copy(&old),
+                // This effect only asks for links, which were created above.
                 Effect::Seeks(_) => {}
                 Effect::Configured(configuration) => self.configured(configuration),
                 Effect::Reconfigured { id, result } => self.reconfigured(id, result),

@@ -1,5 +1,6 @@
-//! The client's side of a command on one key: it builds the command, hands it to the key's
-//! proposer and turns the outcome into a node or an event. All of it runs on the caller's thread.
+//! The client's side of a CASPaxos command on one key. It builds the command, hands it to the key's
+//! *shard* (one of the node's proposer actors), and turns the outcome into a key (`Node`) or an
+//! event of etcd's v2 API. All of it runs on the caller's thread. Start at `Shards::submit`.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::atomic::Ordering;
@@ -76,12 +77,14 @@ impl<'a> Shards<'a> {
         operation: Operation,
         admission: Option<&Admission>,
     ) -> Result<(KeyResponse, Leases), RequestError> {
+        // If the proposer stops, a write may still have taken effect.
         let stopped =
             if operation.is_read() { RequestError::Stopped } else { RequestError::Unknown };
         let mut timeout = admission.map_or(self.timeout, |admission| admission.timeout);
         let permit = admission.map(|admission| admission.permit.clone());
         let (answer, result) = oneshot::channel();
         let shard = shard_of(&key, self.proposers.len());
+        // The key's own shard does not time its lease. A `Plain` operation sets no TTL.
         let is_untimed = shard > 0 && !matches!(operation, Operation::Plain(_));
         let untimed = is_untimed.then(|| key.clone());
         let mut overdue = Vec::new();
@@ -148,6 +151,7 @@ impl<'a> Shards<'a> {
         result.await.map_err(|_| RequestError::Stopped(STOPPED.into()))
     }
 
+    /// The time left on a lease, or its full TTL if the first shard has stopped.
     pub async fn remaining(self, key: &Key, lease: Option<Lease>) -> Option<Ttl> {
         let lease = lease?;
         let asked = self.ask_first(|answer| Remaining { key: key.clone(), lease, answer });
@@ -164,6 +168,7 @@ impl<'a> Shards<'a> {
         Ok(Indexed::new(node, answer.index, None))
     }
 
+    /// Runs a v2 write. `run` identifies the restore that sent it, or is `None` for a client.
     pub(crate) async fn write(
         self,
         write: &Write,

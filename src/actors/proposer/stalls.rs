@@ -1,7 +1,9 @@
 //! Detects the acceptors that block a proposer's writes. No I/O. An acceptor is *stalled* once at
 //! least `MIN_CALLS` prepares or accepts, sent over `STALL_TIME` or more, have had no reply.
 //!
-//! Reads and probes are small and need no disk, so they may pass while no write does.
+//! Reads and probes are small and need no disk, so they may succeed while no write does. The
+//! CASPaxos proposer actor passes the calls and replies of its rounds to `note_call` and
+//! `note_reply`, and uses the result for its warnings and its status.
 
 use std::time::Duration;
 
@@ -66,6 +68,7 @@ impl WriteStalls {
             Reply::Prepared { .. } => owed[PREPARE] = None,
             // A conflict is not the acceptor's fault, and a full acceptor is reported separately.
             Reply::Accepted | Reply::Conflict { .. } | Reply::Full => *owed = [None; 2],
+            // Any other reply counts as a read: the acceptor is up, but has stored nothing.
             _ => owed.iter_mut().flatten().for_each(|it| it.has_read = it.is_stalled()),
         }
     }

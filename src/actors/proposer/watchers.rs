@@ -1,5 +1,9 @@
-//! Delivers watch events from the proposer's state machine to clients, and answers other shards'
-//! questions about TTLs. A client whose queue stays full is dropped.
+//! Delivers etcd v2 watch events from the CASPaxos proposer's state machine (the *core*) to
+//! clients. A client whose queue stays full is dropped.
+//!
+//! A node may run several proposers (*shards*). The first one gets `StartObserving`, and then
+//! serves all watches and times all TTLs (*leases*). So it also answers the questions about the
+//! TTLs of other shards' keys.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -28,6 +32,7 @@ struct EndWatch(WatcherId);
 type Shared = Vec<((v2::Event, Option<Cursor>), Arc<Notification>)>;
 
 impl Proposer {
+    /// Shows other threads whether the cluster's feature level allows TTLs and watches.
     pub(super) fn publish_level(&self) {
         let is_enabled = self.core.configuration().feature_level() > FeatureLevel::BASE;
         self.published.is_enabled.store(is_enabled, Ordering::Relaxed);
@@ -48,6 +53,7 @@ impl Proposer {
                 Notice::Started(id, result) => {
                     let answer = self.watchers.get_mut(&id).and_then(|it| it.answer.take());
                     let is_established = result.is_ok();
+                    // Keep the watcher only if the watch began and its client is still waiting.
                     match answer.is_some_and(|it| it.send(*result).is_ok()) && is_established {
                         true => self.deliver(id, &mut shared, ctx),
                         false => self.end_watch(id),
