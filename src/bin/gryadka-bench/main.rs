@@ -233,6 +233,7 @@ impl Plan {
                 let Rows { connections, watchers, keys, rounds, duration, .. } = it;
                 let scale = rows::Scale { connections, watchers, keys };
                 let suites = rows::select(&it.workloads, scale, &it.threads)?;
+                // Only CASPaxos serves the Redis API, so a real Redis is compared along with it.
                 it.subjects
                     .extend(it.subjects.contains(&Subject::Caspaxos).then_some(Subject::Redis));
                 let mut plan = Plan::new(
@@ -345,6 +346,7 @@ fn main() {
     let result = actix::System::new().block_on(async {
         tokio::select! {
             result = plan.run() => Some(result),
+            // Waits for SIGTERM or Ctrl-C; `false` ignores the end of standard input.
             _ = process::told_to_stop(false) => None,
         }
     });

@@ -2,6 +2,11 @@
 //! *candidate* is a member that has no cluster yet, and the *charter* is the initial state on which
 //! a majority of candidates agrees. A `PeerDiscovery` collects the peers' reports and chooses each
 //! step.
+//!
+//! `gryadka-etcd` runs this at startup, before it has a Raft replica. The candidates choose the
+//! charter (`BootstrapRecord`) by single-decree Paxos: each publishes its state at `FOUNDING_PATH`
+//! and polls the others. A candidate's `origin.data` describes the etcd data that it has
+//! *converted* to this server's format, and is `None` if it started empty.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -29,11 +34,14 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 
+/// The pause before the next attempt to take a step.
 const STEP_PAUSE: Duration = Duration::from_millis(20);
+/// The pauses between polls of a peer that responds, and of one that does not.
 const ASK_PAUSE: Duration = Duration::from_millis(50);
 const SILENCE_PAUSE: Duration = Duration::from_millis(200);
 /// The minimum time that a majority waits for the other voters.
 const MIN_WAIT: Duration = Duration::from_secs(1);
+/// How many calls from members of a running cluster may wait. They are signs that one exists.
 const QUEUED_CALLS: usize = 64;
 
 /// A member that is looking for its cluster.
@@ -157,6 +165,7 @@ impl Bootstrapping<'_> {
                     if peer_discovery.borrow().heard.values().any(is_converting) {
                         converting_at = Instant::now();
                     } else if converting_at.elapsed() >= 2 * self.max_wait() {
+                        // Dropping the ports closes them.
                         self.ports.take();
                     }
                     let why = format!("no cluster yet: {why}");
@@ -264,6 +273,7 @@ async fn announce_wait(inquirer: DiscoveryClient, mut waits: watch::Receiver<Opt
     }
 }
 
+/// Polls one peer URL forever, and records what it finds in `peer_discovery`.
 async fn keep_asking(
     url: HttpUrl,
     inquirer: Rc<DiscoveryClient>,

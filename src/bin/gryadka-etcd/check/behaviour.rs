@@ -1,4 +1,6 @@
-//! What the clients of one particular etcd will notice after the switch.
+//! Lists the differences that clients will notice after the *switch*, when this server replaces a
+//! running etcd. `gryadka-etcd --rehearse` probes that etcd with `open_calls`, and adds the lines
+//! from `changes` to its report.
 
 use client::Security;
 use client::v3::{Client, Status, etcd_error};
@@ -6,7 +8,7 @@ use etcd_proto::{
     Error, LeaseKeepAliveRequest, LeaseLeasesRequest, LeaseTimeToLiveRequest, StatusRequest,
 };
 
-/// What a running etcd shows of itself.
+/// What a rehearsal has found out about the running etcd.
 pub struct Observed {
     /// Such as `3.5.16`.
     pub version: String,
@@ -25,7 +27,8 @@ pub async fn open_calls(url: &str, security: &Security) -> Result<Vec<&'static s
     let errors = [
         (renewal.await.err(), "renewing a lease"),
         (client.call(LeaseTimeToLiveRequest::default()).await.err(), "reading a lease's TTL"),
-        // etcd closed these calls in the same releases.
+        // etcd began to require a login for all these calls in the same releases, so one call
+        // stands for all.
         (
             client.call(LeaseLeasesRequest {}).await.err(),
             "granting, revoking and listing leases, compacting, listing alarms",
@@ -48,6 +51,7 @@ pub fn changes(
     Observed { version, requires_logins, open_calls }: &Observed,
     reported: &str,
 ) -> Vec<String> {
+    // A release is a version without its patch number, such as `3.5`.
     let release = |version: &str| version.rsplit_once('.').map(|(release, _)| release.to_owned());
     let theirs = release(version).unwrap_or_default();
     let all = [

@@ -1,5 +1,10 @@
 //! `--check`: reports what would block a switch from etcd, or behave differently, without changing
 //! anything. Start at `check`, which fills in a `Report`. `--rehearse` adds a `rehearsal` to it.
+//!
+//! The *switch* replaces etcd with `gryadka-etcd` on the same flags and data directory. Its first
+//! start *converts* etcd's files into this server's store. `given` holds etcd's settings as they
+//! were passed, and the `Plan` is their validated translation. A report's *problems* would block
+//! the switch, and its *notes* only describe differences.
 
 mod behaviour;
 mod peers;
@@ -47,8 +52,8 @@ pub fn check(mut given: RawSettings, rehearses: bool) -> (String, bool) {
 }
 
 impl Report {
-    /// The pass over the settings that both directions share. Returns the plan, and the TLS
-    /// settings for peers.
+    /// Checks the settings, for both `--check` and `--check-return` (the way back to etcd). Returns
+    /// the plan, and the TLS settings for peers.
     pub fn settings(&mut self, given: &mut RawSettings) -> Option<(Plan, Option<Tls>)> {
         let plan = self.plan(given)?;
         self.listeners(&plan);
@@ -64,6 +69,7 @@ impl Report {
             match Plan::new(given) {
                 Ok(plan) => break plan,
                 Err(why) => {
+                    // An error about one setting begins with `--NAME:`.
                     let name = why.strip_prefix("--").and_then(|it| it.split_once(':'));
                     let can_go_on = name.is_some_and(|(name, _)| given.unset(name));
                     self.problems.extend((!self.problems.contains(&why)).then_some(why));
@@ -146,6 +152,7 @@ impl Report {
                 self.problems.push(format!("{} cannot be written: {error}", existing.display()));
             }
         }
+        // Find out whose data the directory holds. `true` makes it a dry run, which writes nothing.
         match survey(&plan.member, true) {
             Err(why) => self.problems.push(why),
             Ok((facts, Owner::Nobody)) => {
@@ -178,6 +185,7 @@ impl Report {
     }
 
     fn read(&mut self, plan: &Plan) -> Result<(Source, i64), String> {
+        // `true`: etcd may be running.
         let source = Source::open(&plan.member.layout, true)?;
         self.problems.extend(source.obstacles(plan.skips_v2_keys));
         self.notes.extend(source.omissions(plan.skips_v2_keys)?);

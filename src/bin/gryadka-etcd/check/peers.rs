@@ -1,4 +1,6 @@
-//! Checks that the members will reach one another and, in a rehearsal, that their data agrees.
+//! The part of `gryadka-etcd --check` that concerns the other members of the etcd cluster. `check`
+//! tests that they will reach one another once this server replaces etcd. For `--rehearse`,
+//! `compare_hashes` also tests that their data agrees.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,6 +25,8 @@ use crate::plan::Plan;
 /// The path at which etcd's peer listener returns a hash of its keys up to a revision.
 const HASH_PATH: &str = "/members/hashkv";
 
+/// Tests this member's peer certificate and calls the other members. `source` is etcd's files,
+/// whose data is at `revision`. It leaves `report.peers` for `compare_hashes`.
 pub fn check(
     report: &mut Report,
     plan: &Plan,
@@ -128,6 +132,7 @@ pub async fn compare_hashes(report: &mut Report, leader: Option<u64>) {
             break;
         }
         let other = if own.is_some() { hash(inquirer, &url, revision).await } else { None };
+        // Hashes are comparable only if both members have compacted to the same revision.
         let pair = own.zip(other).filter(|(own, other)| own.0 == other.0);
         is_compared |= pair.is_some();
         match pair {

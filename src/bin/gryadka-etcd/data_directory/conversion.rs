@@ -1,6 +1,11 @@
 //! Builds a replica's store from etcd's database and WAL, without changing them. `Source` opens
 //! them, and `Source::convert` copies the database, checks the copy, and then replays the WAL's later
 //! requests.
+//!
+//! This *conversion* runs when `gryadka-etcd` first starts on etcd's data directory, and as a trial
+//! under `--rehearse`. A *record* is one version of a key in etcd's database, and a *row* is a
+//! key-value pair in the new store. The members compare *digests* (hashes) of their data before
+//! they form a cluster.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
@@ -60,6 +65,8 @@ pub struct Source {
 impl Source {
     /// Opens etcd's files. Fails while etcd is running, unless `may_run` is set.
     pub fn open(layout: &Layout, may_run: bool) -> Result<Source, String> {
+        // The *guard* is a directory that this server puts at the database's path, to lock etcd
+        // out.
         if layout.is_guarded() {
             let member = layout.member();
             let why = "holds only a part of a restore; restore into an empty directory";
@@ -295,6 +302,7 @@ fn urls(members: &Members) -> BTreeMap<ReplicaId, Vec<HttpUrl>> {
     members.current.iter().map(|(id, member)| (*id, usable(&member.peer_urls))).collect()
 }
 
+/// Returns the change's request. If etcd has logged a plain password, it is hashed first.
 fn with_hashed_password(change: &Change, cost: u32) -> Result<Logged, String> {
     let mut request = change.request.clone();
     if let Some(password) = change.password.as_ref().filter(|it| !it.is_empty())
@@ -314,6 +322,8 @@ fn unappliable(index: u64, error: Error) -> String {
     )
 }
 
+/// Wraps an error about etcd's data. `InvalidData` makes `unreadable` advise replacing the member,
+/// which does not help if a record is merely too large (`OutOfRange`).
 fn rejected(error: Error) -> io::Error {
     let kind =
         if error.code() == Code::OutOfRange { ErrorKind::Other } else { ErrorKind::InvalidData };

@@ -1,6 +1,11 @@
 //! `--force-new-cluster`: gathers the facts for [the
 //! decision](raft::bootstrap::etcd::forced_recovery), carries out the recovery, and records that a
 //! start has used the flag up.
+//!
+//! The flag makes this member the only member of a new cluster, after a majority is lost. etcd
+//! obeys it at every start, so a forgotten flag splits the cluster. Here it acts at most once, and
+//! not while the other members are a quorum that lists this one. A start calls `why_ignored`, then
+//! `recover` unless the flag is ignored, and then `record`.
 
 use std::collections::BTreeSet;
 use std::error::Error;
@@ -35,8 +40,9 @@ use crate::plan::Member;
 /// The path at which etcd's peer listener lists the members.
 const ETCD_MEMBERS_PATH: &str = "/members";
 
-/// How long the flag stays usable after a start that ignored it beside a quorum. That is enough to
-/// stop the others and start again. A flag that is left over must not act after a later power cut.
+/// How long the flag stays usable after a start that ignored it because the other members had a
+/// quorum. That is enough to stop them and start again. A flag that is left over must not act after
+/// a later power cut.
 const SECOND_TRY: Duration = Duration::from_mins(10);
 
 /// A file that exists from the first start with the flag until one without it. It is empty once the
@@ -64,8 +70,8 @@ pub fn why_ignored(context: &Arc<Context>, member: &Member) -> Result<Option<Ign
     Ok(check(&facts).err())
 }
 
-/// Durably records whether this start has the flag, and uses it up. Call it after the recovery, if
-/// there is one.
+/// Durably records whether this start has the flag (`is_given`), and whether it uses the flag up
+/// (`is_used`). Call it after the recovery, if there is one.
 pub fn record(layout: &Layout, is_given: bool, is_used: bool) -> Result<(), String> {
     let path = marker(layout);
     let recorded: io::Result<()> = match (is_given, path.exists()) {
@@ -89,7 +95,8 @@ pub fn advice(layout: &Layout) -> String {
     )
 }
 
-/// Makes this stopped member the only member of a new cluster.
+/// Makes this stopped member the only member of a new cluster. `bump` is how many revisions to
+/// skip, since clients may have seen some that were lost.
 pub fn recover(
     deployment: &mut Deployment,
     url: &HttpUrl,
@@ -109,9 +116,11 @@ pub fn recover(
 
 /// This member's ID and the members in its data, or `None` if it has no data of a cluster.
 fn stored_members(member: &Member) -> Result<Option<(ReplicaId, Origin)>, String> {
+    // Find out whose data the directory holds. `false`: this is not a dry run.
     let id = match survey(member, false)? {
         (facts, Owner::Member(it) | Owner::Converted(it)) if facts.has_store => it.id,
         (_, Owner::Etcd) => {
+            // `false`: fail if etcd is running.
             let source = Source::open(&member.layout, false)?;
             return Ok(Some((source.history.id, source.members())));
         }
@@ -159,6 +168,7 @@ async fn listed_urls(
         urls: Vec<String>,
     }
     let (status, body) = inquirer.get(peer, FOUNDING_PATH, "").await.ok()?;
+    // Only this server has `FOUNDING_PATH`, so the peer may still be etcd.
     if status == StatusCode::NOT_FOUND {
         let (_, body) = inquirer.get(peer, ETCD_MEMBERS_PATH, "").await.ok()?;
         let members: Vec<EtcdMember> = serde_json::from_slice(&body).ok()?;

@@ -1,4 +1,6 @@
-//! How a rehearsal calls its own etcd member: at its advertised client URL, with etcdctl's variables.
+//! Connects `gryadka-etcd --rehearse`, a trial conversion of a running etcd's data, to the etcd
+//! member on this host. It uses the member's advertised client URL, and the credentials in
+//! etcdctl's environment variables.
 
 use std::env;
 use std::path::PathBuf;
@@ -27,7 +29,8 @@ fn variable(name: &str) -> Option<String> {
 }
 
 impl Connection {
-    /// The member's own CA and certificate apply where etcdctl's variables name none.
+    /// Reads the URL from etcd's settings (`given`), and the credentials from the environment. The
+    /// member's own CA and certificate apply where etcdctl's variables name none.
     pub fn new(plan: &Plan, given: &RawSettings) -> Result<Connection, String> {
         let mut urls = urls(given, "advertise-client-urls")?.into_iter();
         let url = urls.find(|url| url.to_string().starts_with("http"));
@@ -63,6 +66,7 @@ impl Connection {
     pub async fn open(&self, member: u64) -> Result<Server, String> {
         let server = Server::connect(&self.url, &self.security, self.timeout).await;
         let mut server = server.map_err(|error| format!("{error}; {CREDENTIALS}"))?;
+        // Read any one key, to test the credentials and to get the member's ID from the header.
         let probe = RangeRequest { key: prefix_range("").0, ..RangeRequest::default() };
         let response = server.read(async |client| client.call(probe.clone()).await).await;
         match response.map_err(|status| self.failure(&status))?.header.unwrap_or_default().member_id
@@ -72,6 +76,7 @@ impl Connection {
         }
     }
 
+    /// Describes a failed call, with advice if the credentials may be the cause.
     pub fn failure(&self, status: &Status) -> String {
         let is_denied = matches!(status.code(), Code::PermissionDenied | Code::Unauthenticated)
             || matches!(etcd_error(status), Error::UserEmpty | Error::AuthFailed)

@@ -1,5 +1,9 @@
 //! `--rehearse`: converts a snapshot of the running etcd in a scratch directory, compares the result
 //! with what etcd serves, and predicts the downtime of the switch. Start at `run`.
+//!
+//! The *switch* replaces etcd with `gryadka-etcd`, whose first start *converts* etcd's data into
+//! this server's store. A rehearsal follows a `--check` that found no problems, and adds to its
+//! `Report`.
 
 mod connection;
 mod forecast;
@@ -166,6 +170,7 @@ async fn verify(
     let mut list = |line| listed.extend((listed.len() < MAX_LISTED_KEYS).then_some(line));
     let summary = async {
         let etcd = Side::live(server, prefix_range(""), revision).await?;
+        // `false`: both sides have all keys, so all leases, users and roles are compared too.
         comparison::compare([etcd, Side::saved(converted, revision, revision)], false, &mut list)
             .await
     };
