@@ -26,7 +26,7 @@ struct Contents {
     has_keys: bool,
     /// For a backup of etcd, each v3 key's create revision and hash. etcd derives its cluster ID
     /// from its flags, so only the keys show that a cluster was bootstrapped again: the new backup
-    /// has a key that was created by the old backup's revision, yet is not in the old backup.
+    /// has a key that was created at or before the old backup's revision, yet is not in that one.
     created: BTreeSet<(i64, u64)>,
 }
 

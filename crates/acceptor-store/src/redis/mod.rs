@@ -54,7 +54,7 @@ pub struct RedisStore {
     scripts: Scripts,
     link: Link,
     /// The IP address of the latest connection, until a reply shows that server's cluster. The host
-    /// name may resolve to several servers, and the resolver is told which of them is ours.
+    /// name may resolve to several servers, so the result is reported to the resolver.
     unconfirmed: Option<SocketAddr>,
     timeout: Duration,
     /// Redis's error for the latest write that failed because its memory or disk was full.

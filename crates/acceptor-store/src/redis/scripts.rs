@@ -144,8 +144,8 @@ impl Scripts {
             Naming::Text => redis::cmd("EVAL").arg(step.text).clone(),
         };
         let key = call.request.key().map_or("", Key::as_str);
-        // Every script gets the same four keys, and then the caller's epoch (configuration
-        // version), age (garbage collection number) and cluster, and the acceptor's ID.
+        // Every step gets four Redis keys, and then the caller's epoch (configuration version), age
+        // (garbage collection number) and cluster, and the acceptor's ID.
         command.arg(4).arg(format!("{}{key}", names.registers));
         command.arg(&names.index).arg(&names.membership).arg(&names.dead);
         command.arg(digits(call.epoch.0)).arg(digits(call.age.0));

@@ -23,8 +23,8 @@
 //! with a torn tail is not replaced, and returns as `torn_tail.rs` describes.
 //!
 //! A *step* changes the configuration, and raises the acceptors' *fences*, so that they reject
-//! calls under earlier configurations. A *rescan* rewrites every key. A store is *confirmed* if the
-//! others' records show that it is not a stale copy, and *intact* if it also belongs to this
+//! calls under earlier configurations. A *rescan* rewrites every key. A store is *confirmed* once
+//! a proposer has found no record of a later version of it, and *intact* if it also belongs to this
 //! cluster. In the code, `now` is the active configuration, and `copies` holds the statuses of its
 //! acceptors that belong to this cluster. `is_planted!` marks deliberate bugs that only tests turn
 //! on.

@@ -1,5 +1,5 @@
-//! Decides whether a node that reaches a quorum also reports ready, which tells a rolling restart
-//! that it may stop the next node.
+//! Decides whether a node that reaches a quorum also reports ready, after which a rolling restart
+//! may stop the next node.
 //!
 //! Its own acceptor must count towards quorums. And after its start, the other nodes should reach
 //! that acceptor: DNS may give them its previous address for a while, and meanwhile the acceptor

@@ -28,8 +28,8 @@
 //! early (`finish_without_self_repair`), which loses only what the torn stores have lost.
 //!
 //! A *fence* is the lowest epoch (configuration version) and age (garbage collection number) that
-//! an acceptor serves. A *rescan* rewrites every key. A *confirmed* acceptor is known not to be
-//! stale, and serves. A *torn tail* is an incomplete last write.
+//! an acceptor serves. A *rescan* rewrites every key. An acceptor serves once it is *confirmed*:
+//! the others' records do not show it to be stale. A *torn tail* is an incomplete last write.
 
 use std::collections::BTreeMap;
 

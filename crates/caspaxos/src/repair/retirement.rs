@@ -3,9 +3,8 @@
 //! A tombstone is removed only from all acceptors together. So while one is away, tombstones pile
 //! up on the others until they reject writes. Retiring the absent acceptor removes it from the
 //! configuration, as the first step of its [repair](crate::repair). A rescan (a rewrite of every
-//! key) follows, and then collection needs only the others. It shows its progress by raising the
-//! *age*, the number of the latest collection. When the retired acceptor returns, the repair
-//! continues: it is wiped and refilled.
+//! key) follows, and then collection needs only the others. When the retired acceptor returns, the
+//! repair continues: it is wiped and refilled. The *age* is the number of the latest collection.
 //!
 //! Until that refill ends, the acceptor cannot stand in for another that fails. So it is retired
 //! only if both of these hold:

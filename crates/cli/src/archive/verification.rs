@@ -1,6 +1,6 @@
 //! `gryadkactl backup --verify` for an archive: checks that its files are intact and complete, and
-//! belong to one history. A *chain* is a sequence of files without a gap. A *timeline* is a period
-//! that the archive's writer has followed without a break, so it should be a single chain.
+//! belong to one history. A *chain* is a sequence of files without a gap. A *timeline* is an
+//! unbroken series of revisions, so it should be a single chain.
 //!
 //! File names normally have *links*, the IDs of their predecessors. Files of the older format 1
 //! have none, so their contents must show that they belong together: the changes after one full

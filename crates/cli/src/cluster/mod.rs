@@ -187,8 +187,8 @@ impl ClusterHandle {
         self.identity.id.get().cloned()
     }
 
-    /// Fails unless the node has the pinned cluster ID and a supported release. With `asks_etcd`, a
-    /// node that reports no ID over HTTP is asked over gRPC.
+    /// Fails if the node reports another cluster ID than the pin, or an unsupported release. With
+    /// `asks_etcd`, a node that reports no ID over HTTP is asked over gRPC.
     async fn identify(
         &self,
         node: &Node,

@@ -9,8 +9,9 @@
 //! (`History`). The `Extent` says how much of it fits alongside them. A `revision` of 0 in the plan
 //! means that the backup has no v3 data.
 //!
-//! A restore also raises the v2 index and the v3 revision to *floors* above all that clients may
-//! have seen, so that no fencing token is used twice. The `Bump` says by how much.
+//! A restore also raises the v2 index and the v3 revision to *floors*, which by default come from
+//! the clock (`kv::floor`), so that no fencing token is issued twice. The `Bump` is how many
+//! numbers the operator wants skipped.
 
 use std::path::Path;
 

@@ -77,7 +77,6 @@ impl Pager {
             self.start = Some([&last.key[..], b"\0"].concat().into());
             return;
         }
-        // The block is finished, so move to the next.
         self.start = self.start.take().and_then(|start| self.next_block(&start));
         self.gaps = if self.block_keys == 0 { self.gaps + 1 } else { 0 };
         if std::mem::take(&mut self.block_keys) < FEW_PAGES * self.page_keys {

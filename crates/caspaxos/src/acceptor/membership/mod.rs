@@ -5,7 +5,7 @@
 //! generation. Acceptors record each other's versions, to detect a restart on a stale copy.
 //!
 //! The *generation* is a counter with a random tag, which advances as the store is reopened and
-//! used. A store is *confirmed* once the other acceptors' records show that it is not stale
+//! used. A store is *confirmed* once a proposer has found no record of a later version of it
 //! (`proposer/cluster/confirmation.rs`). A *step* is a change from one configuration to the next.
 
 use std::collections::BTreeMap;

@@ -236,7 +236,7 @@ impl Follower {
                 if self.coverage == Coverage::All {
                     return Some(FeedUpdate::Gap);
                 }
-                // The feed of TTLs has dropped entries, so scan all keys with a TTL.
+                // On the first poll, or if the feed has lost entries, scan all keys with a TTL.
                 self.queued.insert(Scope::Tree("".into()), None);
                 Some(FeedUpdate::Hints(self.coverage, Vec::new()))
             }

@@ -3,8 +3,8 @@
 //! On CASPaxos, each key counts its own index, and changes to different keys have no order. So a
 //! watch of a directory starts from the state that a cursor or an index identifies
 //! (`bookmarks.rs`), and gets the changes from that state to the current one in the *mirror*, the
-//! proposer's copy of the watched keys. If the state is unknown, or those changes cannot be
-//! derived, the client must list again.
+//! proposer's copy of the watched keys. It waits only once its client is current. If the state is
+//! unknown, or those changes cannot be derived, the client must list again.
 //!
 //! A *fingerprint* is a hash of one version of a key. A directory's *digest* is the sum of its
 //! keys' fingerprints, with a partial sum for each *bucket* of keys (`cursor.rs`). A key's *written

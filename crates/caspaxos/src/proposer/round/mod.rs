@@ -5,10 +5,10 @@
 //! A cached promise is discarded if its round does not complete, because the proposer could
 //! otherwise propose two values under one ballot, as Gryadka JS can after a timeout.
 //!
-//! A *cached promise* is a ballot that a prepare quorum has already promised, along with the
-//! previous accept. A *rival* is another proposer that writes the same key. The submodules
-//! `fairness`, `turns` and `yielding` only decide how long to wait for rivals, and do not affect
-//! safety. Rule numbers refer to the list in the crate's `lib.rs`.
+//! A *cached promise* is a ballot that a prepare quorum has already promised, with the previous
+//! accept or with an early prepare (`ahead.rs`). A *rival* is another proposer that writes the same
+//! key. The submodules `fairness`, `turns` and `yielding` only decide how long to wait for rivals,
+//! and do not affect safety. Rule numbers refer to the list in the crate's `lib.rs`.
 
 mod ahead;
 mod backoff;

@@ -4,9 +4,7 @@
 //! the lock. Its creation revision is the fencing token. The contender chooses the lease's ID, so
 //! every request is safe to repeat at another node.
 //!
-//! A contender may also take a lock of the same name in the v2 keyspace (`named.rs`). It then uses
-//! `Queue::Contenders`, in which only keys of the form `NAME/LEASE` block it. With
-//! `Queue::AllKeys`, any older key under `NAME/` does, as in etcd.
+//! A contender may also take a lock of the same name in the v2 keyspace (`named.rs`).
 
 use std::cell::Cell;
 use std::ops::Range;

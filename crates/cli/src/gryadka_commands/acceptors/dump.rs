@@ -4,7 +4,7 @@
 //! these flags:
 //!
 //! - `isMember`: its store belongs to this cluster.
-//! - `isConfirmed`: its store is known not to be a stale copy, so it serves.
+//! - `isConfirmed`: its store has passed the check for stale copies, so it serves.
 //! - `unknownPlace`: the proposer has not asked it, because it contacts only addresses that it
 //!   knows.
 //! - `lostMemory`: it is in the configuration, but has lost its data or has another cluster's.

@@ -13,9 +13,9 @@
 //! A lease with an absolute deadline also ends by the clocks of a majority ([`deadlines`]).
 //!
 //! Leases are learned from this proposer's own rounds, and from *hints*: acceptors' reports of
-//! values that they have accepted, which may never be chosen. Every proposer times every lease, but
-//! the lease's writer gets a head start. `is_planted!` marks deliberate bugs that only tests turn
-//! on.
+//! values that they have accepted, which may never be chosen. One proposer of each node times every
+//! lease, but the lease's writer gets a head start. `is_planted!` marks deliberate bugs that only
+//! tests turn on.
 
 mod countdowns;
 mod deadlines;
