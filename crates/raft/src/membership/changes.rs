@@ -7,9 +7,9 @@
 //! peers, and learns of its removal from one that has applied it.
 //!
 //! Start at `change_members`, which runs on the leader. `serve_member_request` has the changes that
-//! only etcd's API makes. A change that would be unsafe, or that contradicts the membership, ends
-//! as a `conflict`. *Retired* IDs belong to removed members. A member has a *nonce*, the random ID
-//! of its store, once it has started.
+//! only etcd's v3 API makes. A change that would be unsafe, or that contradicts the membership,
+//! ends as a `conflict`. *Retired* IDs belong to removed members. A member has a *nonce*, the
+//! random ID of its store, once it has started.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

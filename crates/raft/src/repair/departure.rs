@@ -7,7 +7,7 @@
 //! leader, and with the leader's permission (the [turn](crate::trust::permits)).
 //!
 //! The node polls `can_be_spared`. That decides from the members' *reports*, which say whether each
-//! one votes (`takes_part`), and whether its store is distrusted (`doubt`).
+//! one may acknowledge entries (`takes_part`), and whether its store is distrusted (`doubt`).
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

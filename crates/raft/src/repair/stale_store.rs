@@ -205,10 +205,9 @@ impl Announcer {
                 Ok(Reply::Announced { known, members: newest }) => {
                     self.discovery.hear(newest);
                     let of_this = known.get(&me).copied().unwrap_or_default();
-                    // `is_let_in_anyway` is a deliberate bug that only tests can enable.
                     // A peer that has not recorded this generation may know a generation that this
                     // store never had. That proves this store stale, unless the peer's own history
-                    // may have forked.
+                    // may have forked. `is_let_in_anyway` is true only in tests of deliberate bugs.
                     if of_this == own || self.core.is_let_in_anyway() {
                         noted.insert(id, own);
                     } else if !self.generation().continues(of_this) {

@@ -71,8 +71,8 @@ impl Replica {
         LogCommand::ImplicitWrite(write)
     }
 
-    /// Whether a full member must accept this put, because a compaction needs a new revision before
-    /// it can free memory.
+    /// Whether this put must be accepted even if space is short, because a compaction needs a new
+    /// revision before it can free memory.
     pub fn unblocks_compaction(&self, proposal: &mvcc::Proposal) -> bool {
         self.capacity.unblocks_compaction(proposal)
     }

@@ -94,7 +94,7 @@ impl Replica {
 
     /// Stops delaying entries to a follower that has forwarded a write, since it waits to apply it.
     pub(crate) fn note_forwarder(&self, from: ReplicaId) {
-        // From level 3 on, the reply tells the follower of the commit. Below that, the follower
+        // From level 3 on, the reply reports the commit to the follower. Below that, the follower
         // needs the commit index without delay too, as a reader does.
         match self.core.state.feature_level() >= LEVEL_3 {
             true => self.thrifty.note_writer(Instant::now(), from),

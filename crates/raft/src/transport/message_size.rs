@@ -85,8 +85,8 @@ impl MessageSizer {
             return;
         }
         self.timeouts = 0;
-        // A fast response ends the slow period. One that needed over half of a fast link's timeout
-        // extends it.
+        // A fast response ends the slow period. A response that needed over half of a fast link's
+        // timeout extends it.
         if took <= fast_time {
             self.slow_until = None;
         } else if 2 * took > BASE_MESSAGE_TIMEOUT + fast_time && self.slow_until > Some(start) {

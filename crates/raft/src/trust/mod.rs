@@ -5,11 +5,12 @@
 //! doubt. [`scrubs`] tracks the checks of the store's checksums, on which a leader's permission for
 //! a repair depends (`permits.rs`). The repair itself is in [`crate::repair`].
 //!
-//! A replica has a *doubt* if its store may have lost data, for example because it is new, corrupt
-//! or an older copy. It is then *fenced*: it neither votes nor acknowledges entries. The fence
-//! opens with an *admission*, a log entry by which a leader lets the member return, or with a
-//! *resumption*, in which members return without a leader after all voters have reported their
-//! logs. A *nonce* is a store's random ID, and a `Position` is an entry's `(term, index)`.
+//! A replica has a *doubt* if its store may have lost data, for example because it replaces a lost
+//! store, is corrupt or is an older copy. At first it is *fenced*: it neither votes nor
+//! acknowledges entries. The fence opens with an *admission*, a log entry by which a leader lets
+//! the member return, or with a *resumption*, in which members return without a leader after all
+//! voters have reported their logs. The doubt remains until the replica has caught up. A *nonce* is
+//! a store's random ID, and a `Position` is an entry's `(term, index)`.
 
 mod elections;
 pub mod history;

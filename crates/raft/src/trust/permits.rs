@@ -134,8 +134,8 @@ impl RepairPermit {
         if is_leaving && !member_list.is_quorum(|id| *id != member && serves(id)) {
             return Err(Denial::Needed);
         }
-        // A leaving member waits for every member in doubt. One that is already out waits only for
-        // a new store that has been admitted and is catching up.
+        // A leaving member waits for every member in doubt. A member that is itself in doubt waits
+        // only for a new store that has been admitted and is catching up.
         let comes_first = |other: &Report| match is_leaving {
             true => other.doubt.is_some(),
             false => other.doubt == Some(DistrustReason::Emptied) && other.takes_part,

@@ -6,8 +6,8 @@
 //!
 //! *v2* and *v3* are etcd's two APIs, and a *node* is a v2 key or directory. A *feature level* is
 //! the version of the formats that all members understand. A *restore* loads a backup into a
-//! running cluster, and blocks clients' writes meanwhile. The cluster's `RestoreMark` says which
-//! restore is running, if any.
+//! running cluster. Unless it merges into the existing data, it blocks clients' writes meanwhile.
+//! The cluster's `RestoreMark` says which restore blocks them, if any.
 
 use identity::{FeatureLevel, RestoreMark};
 use kv::tree::Countdown;

@@ -194,7 +194,7 @@ impl Placement {
         let Some(url) = self.consensus.url_of(to) else { return false };
         let reply = self.peers.call(to, &url, Lane::Control, Call::Probe, STEP_TIMEOUT).await;
         let Ok(Reply::Probed(said)) = reply else { return false };
-        // A full member qualifies only if this leader is full too.
+        // A member that is out of space qualifies only if this leader is out of space too.
         said.can_lead() || said.is_full && self.state.disk().rejects_growth()
     }
 

@@ -77,7 +77,7 @@ struct Visible {
     /// than put records (the rows of v2 keys). Other commits need no view: a reader that sees a
     /// record newer than the summary reports that record's index instead of the summary's.
     isolated: Option<Arc<DiskView>>,
-    /// Whether the rows are being replaced by a snapshot.
+    /// Whether the old rows have been dropped for a snapshot that is not yet installed.
     is_being_replaced: bool,
     catch_up_limits: CatchUpLimits,
 }
