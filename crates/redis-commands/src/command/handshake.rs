@@ -1,5 +1,5 @@
 //! The Redis commands with which clients set up a connection (`HELLO`, `AUTH`, `CLIENT`) and find a
-//! server (`SENTINEL`). A node answers Sentinel's queries itself. The connection's `Session` calls
+//! server (`SENTINEL`). A node responds to `SENTINEL` itself. The connection's `Session` calls
 //! these parsers.
 
 use bytes::Bytes;

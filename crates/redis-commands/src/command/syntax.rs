@@ -367,7 +367,8 @@ fn positive_expiry(name: &str, time: &[u8], unit: Unit) -> Result<Expiry, Reject
 }
 
 /// Parses an expiry. `Missed` is a deadline that has only recently passed (see `MAX_LATENESS_MS`).
-/// Like `PAST` it deletes the key, but it does not count as an intended deletion.
+/// Like `PAST` it deletes the key. But if the key has no TTL, the pipeline's rules treat it as
+/// setting the first TTL, and not as a deletion.
 fn expiry(name: &str, time: &[u8], unit: Unit) -> Result<Expiry, Rejection> {
     let ms = integer(time)?.checked_mul(unit.ms).ok_or_else(|| invalid_ttl(name))?;
     let left_ms = unit.now.map_or(ms, |now| ms.saturating_sub(now.unix_ms).min(MAX_TTL_MS));

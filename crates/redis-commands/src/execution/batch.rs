@@ -6,8 +6,8 @@
 //! which request stored a value without a TTL, the value's *origin* (`origin.rs`).
 //!
 //! Start at `change_at`, which the proposer calls, and then read `evaluate_with`. Each request runs
-//! on a `Draft`, a working copy of the key. Its `Verdict` then says whether the effect is kept, or
-//! the request is *withdrawn* (canceled without effect).
+//! on a `Draft`, a working copy of the key (`run.rs`). Its `Verdict` then says whether the effect
+//! is kept, the request waits for a later batch, or it is *withdrawn* (canceled without effect).
 //!
 //! A *group* is one request that joins a connection's consecutive commands on the key. A request
 //! with `is_attempt` runs ahead of its turn, and counts only if it just lengthens the TTL. A

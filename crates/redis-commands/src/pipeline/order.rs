@@ -6,8 +6,8 @@
 //!
 //! This applies to Redis connections with the setting `redis_order` at `key`. Each write gets a
 //! `Turn` when it starts, and whoever commits the write calls `Turn::wait` and `Turn::end`.
-//! `WriteOrder` also remembers the latest write with an unknown outcome, which may yet take effect.
-//! `rules.rs` cancels releases of locks after such a write.
+//! With either setting, `WriteOrder` also remembers the latest write with an unknown outcome, which
+//! may yet take effect. `rules.rs` cancels releases of locks after such a write.
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;

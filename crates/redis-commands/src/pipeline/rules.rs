@@ -69,8 +69,8 @@ struct Write {
 }
 
 impl Write {
-    /// The effect as of now. An absolute deadline comes nearer while its command waits, so it may
-    /// no longer lengthen the TTL.
+    /// The current effect. An absolute deadline comes nearer while its command waits, so it may
+    /// shorten the TTL instead of lengthening it.
     fn current(&self, effect: Effect) -> Effect {
         let waited = || self.shared.node.clock.now().saturating_sub(self.arrived_at);
         match effect {

@@ -1,5 +1,5 @@
 //! Compiles and runs Redis's Lua scripts in a reusable Lua state, within each request's `Budget` of
-//! instructions, time and memory. The `Meter` tracks what is left of it.
+//! instructions, time and memory. The `Meter` tracks the instructions and time that are left.
 //!
 //! The caller brackets each request with `begin_request` and `end_request`, and calls `eval` for
 //! each script. A script works on a `Draft`, a copy of its one key. `prelude.lua` builds the
