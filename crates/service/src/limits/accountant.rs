@@ -222,7 +222,7 @@ impl Accountant {
         let has_flood = self.has_additions.swap(false, Relaxed)
             && self.top_bytes.load(Relaxed) >= clients::MODEST_BYTES;
         has_flood
-            // Only CASPaxos nodes may not lag.
+            // `may_lag` is false on CASPaxos nodes.
             || !account.may_lag
             || account.holds_back_deletes()
             || account.stage > Stage::Ample

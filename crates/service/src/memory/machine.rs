@@ -1,8 +1,8 @@
 //! How much memory this process uses and may use, according to Linux. Sandboxes hide parts of that:
 //! gVisor has no `RssAnon`, and a `/proc` that is mounted with `subset=pid` has no `meminfo`.
 //!
-//! `meter.rs` calls these functions periodically. The *declared* limit is one that the operator
-//! sets with `GRYADKA_MEMORY_LIMIT_BYTES`, for a limit that the process cannot see.
+//! `meter.rs` calls these functions periodically. The operator sets the *declared* limit with
+//! `GRYADKA_MEMORY_LIMIT_BYTES`, for a limit that the process cannot see.
 
 use std::fs::read_to_string;
 use std::path::{Path, PathBuf};

@@ -2,8 +2,8 @@
 //!
 //! *History* is the old versions of etcd v3 keys. Each voter reports a *budget*: how much history
 //! it has room for. The *excess* is the history that this member must discard, judged by its own
-//! limits and those budgets. `keep_what_fits` runs on every member and proposes a compaction when
-//! there is an excess. A write that would exceed the quota waits for that in `await_quota`.
+//! limits and those budgets. `keep_what_fits` runs on every member, and a voter with an excess
+//! proposes a compaction. A write that would exceed the quota waits for that in `await_quota`.
 //!
 //! A compaction first raises `status.compacted`. Its versions are removed later, which raises
 //! `status.reclaimed`. There is no history if `status.versions` does not exceed `status.keys`.
