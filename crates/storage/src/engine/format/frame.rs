@@ -1,7 +1,7 @@
 //! The on-disk format of a *frame*: a batch of records that the storage engine (the *log*) writes
 //! with one write and one sync. Frames are appended to *segments*, fixed-size files that are all
-//! zeros beforehand. So a write that a power cut interrupted leaves zero sectors, which
-//! distinguishes it from corruption.
+//! zeros beforehand. So a write that a power cut interrupted leaves more zero sectors than its
+//! header counts, or no header, which distinguishes it from corruption.
 //!
 //! A frame begins at a sector of its segment and fills whole sectors:
 //!

@@ -1,6 +1,6 @@
 //! The *manifest*, a small file that records which *segments* (the storage engine's data files)
-//! must exist, and the latest *frame* (one synced write) that is known to be durable. Recovery
-//! checks the segments against it.
+//! must exist, and a *frame* (one synced write) up to which the log is durable. Later frames may be
+//! durable too. Recovery checks the segments against it.
 //!
 //! Without it, a lost segment would look like one that never existed. It has two slots, which are
 //! written alternately. Each has a write counter (*turn*); a gap between them reveals a lost write.

@@ -2,9 +2,9 @@
 //! synced batch of records, and names the sequence number and checksum of the previous frame.
 //! Recovery and background maintenance call `scan`, which verifies that chain.
 //!
-//! A segment is all zeros before it is written. So its frames end at the first zero sector, or at a
-//! *torn* frame, which a power cut has left partly written. `is_planted!` guards a deliberate bug
-//! that only tests can enable.
+//! A segment is all zeros before it is written. So its frames end where a zero sector takes the
+//! place of a frame header, or at a *torn* frame, which a power cut has left partly written.
+//! `is_planted!` guards a deliberate bug that only tests can enable.
 
 use std::io;
 

@@ -257,7 +257,7 @@ impl Index {
         }
     }
 
-    /// Records that *cleaning*, which empties a segment to remove it, has copied a key's record.
+    /// Records that *cleaning*, the compaction of a segment, has copied a key's record to `place`.
     pub fn relocate(&mut self, change: &Change<'_>, place: RecordLocation) {
         let Change::Put { space, key, .. } = *change else { return };
         let moved = |old: Option<RecordLocation>| RecordLocation {

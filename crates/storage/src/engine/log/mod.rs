@@ -303,8 +303,9 @@ impl Log {
         lock(&self.maintenance).mark_periodically()
     }
 
-    /// Resets the on-disk flag behind [`Log::was_torn`]. The log's owner calls this once it has
-    /// durably recorded any torn tail, since the discarded write may have been acknowledged.
+    /// Resets the on-disk flag behind [`Log::was_torn`], and creates the flag's file if it is
+    /// missing. The log's owner calls this once it has durably recorded any torn tail, since the
+    /// discarded write may have been acknowledged.
     ///
     /// A later `open` that removes a torn tail sets the flag, which survives restarts until the
     /// next call. If the flag's file cannot be created, as on a full disk, the error is ignored,
