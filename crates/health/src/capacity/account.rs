@@ -82,7 +82,7 @@ impl ResourceAccount {
     /// need, `claimed_bytes`. The later stages stop all writers, so they use the memory held now.
     pub fn update_stage(&mut self) {
         let is_reached = |stage: &Stage| {
-            // A stage that has been reached ends only below its start, so that it does not flap.
+            // A stage that has been reached ends a margin below its start, so it does not flap.
             let margin = if *stage <= self.stage { HYSTERESIS_PERCENT } else { 0 };
             let data_bytes =
                 if *stage < Stage::Full { self.claimed_bytes() } else { self.memory.held_bytes() };

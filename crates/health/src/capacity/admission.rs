@@ -5,8 +5,8 @@
 //! through the stages `Ample`, `Low`, `Tight`, `Full` and `Exhausted`. *History* is old versions
 //! and deleted keys that are not freed yet, and *backpressure* rejects the deletes that would add
 //! to it. A command's `Effect` is ordered by the room that it needs: `Frees`, `FreesMany`,
-//! `Rewrites` (a TTL renewal), `Unblocks` (a small write that lets a compaction free deleted keys),
-//! `Adds`.
+//! `Rewrites` (a v2 TTL refresh), `Unblocks` (a small write that lets a compaction free deleted
+//! keys), `Adds`. A v3 lease renewal counts as `Frees`.
 
 use crate::capacity::account::ResourceAccount;
 use crate::capacity::backpressure::Backpressure;
