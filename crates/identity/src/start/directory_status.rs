@@ -1,6 +1,6 @@
 //! Decides whether a data directory belongs to a current member, a removed one or another cluster.
-//! In Kubernetes, volumes outlive their members, so `gryadkactl` runs this in each pod before the
-//! server starts and calls [`plan`](super::plan).
+//! In Kubernetes, volumes outlive their members, so `gryadkactl` runs this in each pod. It then
+//! starts the server, which calls [`plan`](super::plan).
 //!
 //! The member ID on a volume decides whose it is. URLs change, so they prove nothing here.
 
@@ -55,7 +55,7 @@ pub enum DirectoryStatus {
 }
 
 /// Decides how the directory relates to the cluster. `stored` is `None` for an empty directory, and
-/// `listing` is `None` if no cluster responds. Without a `listing`, it is never set aside.
+/// `listing` is `None` if no quorum responds. Without a `listing`, it is never set aside.
 pub fn standing(stored: Option<Stored>, listing: Option<&Listing>) -> DirectoryStatus {
     let (stored, Listing { cluster, ids, place }) = match (stored, listing) {
         (None, None) => return DirectoryStatus::Bootstrap,

@@ -6,8 +6,9 @@
 //!
 //! The *store* is the member's replicated data on disk. In a *repair*, the member *sets aside* a
 //! bad store (moves it into a subdirectory), and fills a new one from the other members. The
-//! `Record` is a file outside the store that tracks this: its stage goes from `Intact` through
-//! `Corrupt` or `Diverged` to `SettingAside` and `Replacing`, and back to `Intact`.
+//! `Record` is a file outside the store that tracks this: its stage goes from `Intact` to
+//! `SettingAside` and `Replacing`, and back to `Intact`. A store that fails in use is first
+//! recorded as `Corrupt` or `Diverged`.
 //!
 //! 1. **The directory takes precedence over the flags**, which describe only the first start.
 //! 2. **A lost store is never replaced silently.** The member may have voted with it. It returns
@@ -203,7 +204,7 @@ pub fn plan(facts: &Facts, flags: Flags, response: Response) -> Result<Vec<Actio
 }
 
 /// Plans to move the store aside, or to continue doing so after a crash. `reported` is the cluster
-/// ID that was read from the store, so the store is readable and must be kept (rule 4).
+/// ID that was read from the store, if any. Such a store is readable and must be kept (rule 4).
 fn set_aside(
     Facts { record, store_id, set_aside, now }: &Facts,
     reported: Option<ClusterId>,
