@@ -1,8 +1,8 @@
 //! Byte strings that are stored once, however many records refer to them.
 //!
-//! It saves memory in large indexes. The strings are packed into *pages* of `PAGE_SLOTS` strings,
-//! which avoids an allocation for each. The hash tables (*shards*) hold only the strings' numbers.
-//! Tests use tiny sizes, to reach every case with few strings.
+//! The strings are packed into *pages* of `PAGE_SLOTS` strings, which avoids an allocation for
+//! each. The hash tables (*shards*) hold only the strings' numbers. Tests use tiny sizes, to reach
+//! every case with few strings.
 
 use std::collections::BTreeSet;
 use std::hash::BuildHasher;

@@ -2,9 +2,9 @@
 //! readings of the replica's monotonic clock.
 //!
 //! A `Lease` is a node's replicated TTL: the time left, and the index of the write that set it.
-//! When a timer is due, the replica proposes a `Countdown` with the time that remains. Zero removes
-//! the node. Any other value is a *checkpoint*: it is stored, so that a restart resumes from it
-//! instead of granting the whole TTL again.
+//! When a timer is due, the leader (or a follower, if the leader is late) proposes a `Countdown`
+//! with the time that remains. Zero removes the node. Any other value is a *checkpoint*: it is
+//! stored, so that a restart resumes from it instead of granting the whole TTL again.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
