@@ -81,8 +81,6 @@ impl Suite {
         Ok(())
     }
 
-    /// Runs one round of a dynamic suite: the clients' requests and, concurrently, a kill or a
-    /// revival.
     async fn round(&mut self, number: usize) -> Result<Round, SuiteError> {
         let leader = self.chaos.leader().await;
         let first = self.recorder().samples().len();
