@@ -1,5 +1,5 @@
 //! The load generator's output: a header, and then one line per second. The formats imitate other
-//! programs, such as Rystsov's Perseus.
+//! tools, such as Rystsov's Perseus.
 //!
 //! `rows` holds one second's counts for each node or, in the `Counters` format, for each client. A
 //! row's `writes` are its successful iterations, each of which is a read and a write.
