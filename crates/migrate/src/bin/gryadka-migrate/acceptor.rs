@@ -1,4 +1,4 @@
-//! Converts a CASPaxos acceptor from the first release (commit 900dea8) to the current format.
+//! Converts a CASPaxos acceptor from the first release (commit 900dea8) to store format 5.
 //! Registers (the state of each key) keep their ballots, so a value that was not chosen is settled
 //! by the next proposer that reads it, as after any restart.
 //!

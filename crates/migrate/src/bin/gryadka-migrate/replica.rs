@@ -1,4 +1,4 @@
-//! Converts a Raft replica from the first release (commit 900dea8) to the current format: its vote,
+//! Converts a Raft replica from the first release (commit 900dea8) to store format 5: its vote,
 //! its applied state and every entry of its Raft log. The new format adds each member's *nonce*, an
 //! ID that distinguishes its store from a replacement.
 //!
