@@ -32,7 +32,6 @@ impl End {
 pub struct Ranges(Vec<(Vec<u8>, End)>);
 
 impl Ranges {
-    /// Merges the ranges of `permissions`.
     pub(crate) fn union<'a>(permissions: impl Iterator<Item = &'a Permission>) -> Self {
         let mut ranges: Vec<_> = permissions
             .map(|it| (first(&it.key).to_vec(), End::of(&it.key, &it.range_end)))

@@ -84,8 +84,8 @@ impl Replay {
             let why = "whether its user may do this depends on etcd's patch release";
             return Err(Error::new(Code::FailedPrecondition, why));
         }
-        // `Error::Other` comes from our own limits. Any other error is one of etcd's, which means
-        // that etcd rejected the request too.
+        // `Error::Other` comes from our own limits or our store. Any other error is one of etcd's,
+        // which means that etcd rejected the request too.
         if let Err(error @ Error::Other(..)) = admitted.and_then(|()| batch.execute(command)) {
             return Err(error);
         }

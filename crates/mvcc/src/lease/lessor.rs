@@ -11,8 +11,8 @@
 //! leader briefly spares leases that have just expired (the *grace period*), but these delays do
 //! not add up, so repeated elections do not keep abandoned leases alive.
 //!
-//! The caller runs `round` in a loop, proposes what it returns, and sleeps for `pause`.
-//! `is_planted!` guards deliberate bugs, which only tests can turn on.
+//! The caller runs `round` in a loop and proposes what it returns. After an empty round, it sleeps
+//! for `pause`. `is_planted!` guards deliberate bugs, which only tests can turn on.
 
 use std::time::Duration;
 

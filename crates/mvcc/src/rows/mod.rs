@@ -42,7 +42,7 @@ pub const TIMES: [u8; 2] = [0xfa, b't'];
 /// differ in this range until all have done so.
 pub const HISTORY_ROWS: Range<&[u8]> = &[HISTORY]..&[HISTORY + 1];
 
-/// The most rows that are listed or read in one call to the store.
+/// The most rows that `keys` lists, or `values` reads, in one call to the store.
 const PAGE_ROWS: usize = 256;
 
 /// An ordered map that holds the state.

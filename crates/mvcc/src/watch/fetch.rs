@@ -58,7 +58,7 @@ pub struct Page(pub(super) Contents);
 
 #[derive(Clone, Debug)]
 pub(super) enum Contents {
-    /// Whole revisions. The watcher continues at the revision `next`.
+    /// Events up to the end of a revision. The watcher continues at the revision `next`.
     Events {
         events: Vec<Encoded>,
         next: i64,

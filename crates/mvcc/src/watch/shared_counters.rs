@@ -1,8 +1,8 @@
 //! The counters that a replica's watch hubs (up to one per thread) share to enforce joint limits.
 //!
 //! A *hub* serves a set of etcd watch streams, and *retains* recent events for them in memory. A
-//! `Selector` is a watcher's key range and filters. Hubs index their selectors by `prefix`, the
-//! common prefix of all keys in the range.
+//! `Selector` is a watcher's key range, filters and `prev_kv` option. Hubs index their selectors by
+//! `prefix`, the common prefix of all keys in the range.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicUsize;

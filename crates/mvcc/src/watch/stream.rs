@@ -4,8 +4,8 @@
 //! A watcher is *idle* if it has every event, *pending* if its next events are in its group's
 //! buffer (`groups.rs`), and *lagging* if it must read them from the store with a `Fetch`.
 //!
-//! A *group* is all watchers with the same range and filters. `is_planted!` guards deliberate bugs,
-//! which only tests can turn on.
+//! A *group* is a hub's watchers with the same range, filters and `prev_kv` option. `is_planted!`
+//! guards deliberate bugs, which only tests can turn on.
 
 use std::collections::{BTreeMap, BTreeSet};
 
