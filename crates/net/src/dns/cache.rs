@@ -1,6 +1,6 @@
 //! The process's cache of host names, and the threads that look them up in DNS. Start at `resolve`.
 //!
-//! The system's resolver blocks, so each lookup has a thread, which outlives the caller's timeout.
+//! The system's resolver blocks, so each lookup has a thread, which may outlive its caller's wait.
 //! A `Name` keeps its addresses until a later lookup succeeds, so known servers stay reachable in a
 //! DNS outage. Callers `report` which server responded at an address. An address without the
 //! expected server becomes *doubtful*, and is tried last.

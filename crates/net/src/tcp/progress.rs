@@ -4,8 +4,8 @@
 //! how much the other host has acknowledged. That happens only when a deadline is reached, so fast
 //! requests pay nothing. If the kernel has no statistics, only bytes read count as progress.
 //!
-//! HTTP clients wrap each connection in a `WatchedSocket`. They then wait with `unless_stalled`, or
-//! wrap a request in `Progress::follow` and query the `Progress` themselves.
+//! HTTP clients wrap each connection in a `WatchedSocket`. They then wait with `unless_stalled` or,
+//! as the links between nodes do, `attach` a `Progress` to the socket and query it themselves.
 
 use std::cell::{Cell, RefCell};
 use std::io;
@@ -53,7 +53,6 @@ impl Progress {
         CURRENT.scope(self.clone(), request)
     }
 
-    /// Makes this track `socket`.
     pub fn attach(&self, socket: &SocketHandle) {
         self.0.socket.replace(socket.0.clone());
     }

@@ -1,9 +1,10 @@
 //! Verifies a process's own certificate as the other end of a connection will.
 //!
-//! The checks run when a certificate is issued, loaded or reloaded, so that the operator gets a
-//! clear error and not failing handshakes. `Purpose` is what the process does with the certificate,
-//! and `Usage` is its side in one handshake. One CA signs both node and user certificates, and
-//! `Names`, the known nodes and users, distinguishes them.
+//! The checks run when a certificate is issued or reloaded, and when a starting node calls
+//! `Tls::require`, so that the operator gets a clear error and not failing handshakes. `Purpose` is
+//! what the process does with the certificate, and `Usage` is its side in one handshake. One CA
+//! signs both node and user certificates, and `Names`, the known nodes and users, distinguishes
+//! them.
 
 use std::time::{Duration, SystemTime};
 
