@@ -210,7 +210,7 @@ impl PeerClient {
         })
     }
 
-    /// Tells the pool who has responded, and records the clock reading if the expected node did.
+    /// Reports the responder to the pool, and records its clock reading if it is the expected node.
     fn note_responder(&self, calls: &BatchCalls, replies: &BatchReplies) {
         let responder = responder::of_replies(calls, replies);
         if let Some(reading) =
@@ -240,7 +240,7 @@ impl PeerClient {
             Post { path: BATCH_PATH, body: &body, timeout, opens_session: false, copy: None };
         if let Some(copies) = copies {
             if !copies.needs_ticket {
-                // `false` is `outlasts_breaks`.
+                // `false` is `outlasts_breaks`: the batch fails if its connection breaks.
                 return self.send_with_copies(copies, post, false).await;
             }
             let ticket = copies.tickets.borrow_mut().pop();
