@@ -2,7 +2,7 @@
 //!
 //! At every start, the replica calls `belong`, and later `initialize`. A *nonce* is the random
 //! number that identifies a member's store. A *witness* is a peer that reports which nonces it
-//! knows. A replica that has lost its data is *fenced*: it must not vote until it is readmitted.
+//! knows. A *fenced* replica may have lost data, and neither votes nor acknowledges entries.
 //!
 //! **Initial members** ("founders") that know no cluster query each other. Once all have responded,
 //! are new, and have the same member list, each computes the cluster ID from all nonces
