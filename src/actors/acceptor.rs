@@ -88,7 +88,7 @@ impl Acceptor {
                 }
             }
             Err(error @ StoreError::Unreachable { .. }) => {
-                // Dropping `waiting` tells the senders that no replies will come.
+                // Dropping `waiting` shows the senders that no replies will come.
                 self.unreachable.note(&self.name, &error);
             }
             Err(error @ StoreError::Broken { .. }) => self.corruption.exit(&self.name, &error),

@@ -1,7 +1,7 @@
 //! The node state available to the client and admin handlers.
 //!
-//! While a backup is being restored, the cluster rejects clients. The *restore mark* is a
-//! cluster-wide number that only rises, and says whether a restore is unfinished. The *feature
+//! A restore into an empty cluster blocks clients until it ends. The *restore mark* is a
+//! cluster-wide number that only rises, and says whether such a restore is unfinished. The *feature
 //! level* enables newer features once all nodes support them, and `Upgrader` reads and raises it.
 
 use std::sync::Arc;

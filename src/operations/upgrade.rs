@@ -65,7 +65,7 @@ impl Upgrader<'_> {
             return Ok(self.service.submit(absent, Command::Get).await?.index);
         };
         let timeout = self.service.context().timeout();
-        // On CASPaxos, an absent key reports the highest index of any garbage-collected key.
+        // On CASPaxos, an absent key reports an upper bound on the indices of collected keys.
         let collected = acceptors.submit(absent, Command::Get, timeout).await?.index;
         Ok(collected.max(acceptors.configuration().index_floor()))
     }

@@ -2,8 +2,8 @@
 //!
 //! Each Redis database is a directory of *registers*, the cluster's keys that hold the Redis keys.
 //! A page continues after a key name, but clients need a numeric cursor. So the node maps its
-//! latest cursors to names. At the limit it evicts the oldest cursor, preferring the clients that
-//! hold the most (the `DominantGroup`).
+//! latest cursors to names. At the limit it evicts the oldest cursor, preferably from the clients
+//! that hold the most (the `DominantGroup`).
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};

@@ -2,7 +2,7 @@
 //! clients. A client whose queue stays full is dropped.
 //!
 //! A node may run several proposers (*shards*). The first one gets `StartObserving`, and then
-//! serves all watches and times all TTLs (*leases*). So it also answers the questions about the
+//! serves all watches and times all TTLs (*leases*). So it also responds to queries about the
 //! TTLs of other shards' keys.
 
 use std::sync::Arc;

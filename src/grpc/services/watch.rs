@@ -2,7 +2,7 @@
 //! client's watchers and produces their responses.
 //!
 //! The session adds the permission checks. It authorizes each new watcher, and `Watchers` tracks
-//! their ranges, so that a watcher is canceled when it loses its permission.
+//! their ranges, so that a watcher is canceled when it loses its permission in etcd's Auth service.
 
 use std::task::Poll;
 

@@ -1,6 +1,6 @@
 //! Reserves memory for large responses, and detects clients that have stopped reading them.
 //!
-//! A response holds its memory until the client has read it. So each HTTP/2 connection calls
+//! An unread response holds memory, or a temporary file. So each HTTP/2 connection calls
 //! `check_stalled` periodically, and closes if its waiting responses make no progress between two
 //! checks.
 

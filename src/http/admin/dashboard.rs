@@ -87,8 +87,8 @@ pub fn serves_v3(method: &str, accepts_writes: bool) -> bool {
 }
 
 /// Whether a dashboard that the browser has loaded from a DNS name, not an IP address, may send
-/// this request. A hostile page could use DNS rebinding to pose as such a dashboard, so it may send
-/// only v3 reads and, with `may_write`, writes of keys.
+/// this request. A hostile page could use DNS rebinding to pose as such a dashboard, so this holds
+/// only for v3 reads and, with `may_write`, for writes of keys.
 pub fn allows_dns_name(head: &RequestHead, may_write: bool) -> bool {
     match gateway::path(head) {
         Some(method) => V3_READS.contains(&method) || may_write && method == V3_WRITE,

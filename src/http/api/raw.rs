@@ -2,7 +2,7 @@
 //! is the body. It serves every path of the client listener that no other route matches. A key's
 //! ETag is its modified index.
 //!
-//! Clients are blocked while a backup is being restored. Each handler checks that before the
+//! A restore into an empty cluster blocks clients. Reads and writes check for one before the
 //! request and again afterwards, because a lagging node may learn of the restore in between. The
 //! argument of `check_no_restore_began` says whether the request is a read.
 

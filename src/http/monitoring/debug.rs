@@ -71,8 +71,9 @@ pub async fn one(variable: web::Path<String>, state: State) -> ApiResult {
     }
 }
 
-/// Serves `/debug/log`: the first stored key-value pairs, read locally. On Raft, they are the pairs
-/// that this replica has applied, and are added to `progress`, the Raft log's indexes.
+/// Serves `/debug/log`: the first stored key-value pairs, like the upstream project's `log`
+/// variable. On Raft, they are the pairs that this replica has applied, and are added to
+/// `progress`, the Raft log's indexes.
 async fn log(state: &ClientState, progress: Option<Value>) -> Map<String, Value> {
     let mut shown: Map<String, Value> = read(&progress.unwrap_or_default());
     match state.service.list(String::new(), Consistency::Stale, pairs).await {

@@ -1,5 +1,5 @@
 //! A node's liveness, readiness and version, in this server's own format. The handlers in
-//! `probes.rs` call `health` and `live` unless a probe must be answered as etcd would.
+//! `probes.rs` call `health` and `live` unless a probe needs etcd's response.
 
 use actix_web::{HttpRequest, HttpResponse};
 use health::status::Redundancy;
@@ -132,7 +132,8 @@ pub fn version(state: State, listener: &str) -> HttpResponse {
 }
 
 /// The server and cluster versions, by which etcd's clients choose an API. They announce v3 only on
-/// Raft, and only once the cluster's feature level (its format version) has reached `TREE_LEVEL`.
+/// Raft, if the cluster is still forming or its feature level (format version) has reached
+/// `TREE_LEVEL`.
 pub(super) fn etcd_versions(state: &ClientState) -> (String, String) {
     // The last etcd release with only the v2 API.
     let v2_only = || ("2.3.8".into(), "2.3.0".into());

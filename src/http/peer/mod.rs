@@ -217,7 +217,7 @@ async fn serve(
     Ok(match calls {
         BatchCalls::Acceptor { to, calls } => {
             let acceptor = wanted("acceptor", &to, &state.acceptor, &sender, &state.node)?;
-            // Tell this node's proposer early that a rival's ballot has preempted its own.
+            // Show this node's proposer its rivals' ballots, which may have preempted its own.
             if let Some(acceptors) = acceptors {
                 overhear(&calls, acceptors.shards().proposers);
             }

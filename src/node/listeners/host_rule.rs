@@ -23,8 +23,9 @@ const PRIVATE_DOMAINS: [&str; 5] = [".internal", ".local", ".localdomain", ".con
 #[derive(Debug)]
 pub enum HostRule {
     Any,
-    /// Accepts these names, IP addresses and private domains. Health checks and logins may use any
-    /// name. Unless `is_everywhere`, it applies only to connections to a loopback address.
+    /// Accepts these names, and all names that no web page can have: IP addresses, names without a
+    /// dot, and private domains. Health checks and logins may use any name. Unless `is_everywhere`,
+    /// it applies only to connections to a loopback address.
     Local {
         names: Vec<String>,
         is_everywhere: bool,

@@ -46,7 +46,7 @@ pub struct Relay {
     pub http1: Http1,
     pub cap: Cap,
     pub peer: IpAddr,
-    /// The fallback host. The gRPC transport blanks an `:authority` that h2 would reject.
+    /// The host for a request whose `:authority` was overwritten, because h2 would reject it.
     pub host: String,
     pub certificates: Vec<CertificateDer<'static>>,
 }

@@ -37,7 +37,7 @@ pub fn purpose(deployment: &Deployment) -> Purpose {
 pub fn node_names(deployment: &Deployment) -> Vec<String> {
     let Deployment { cluster, node, peers, clients, actors, .. } = deployment;
     let mut names: Vec<_> = peers.keys().chain(clients.keys()).chain([node]).cloned().collect();
-    // `raftkv` is the cluster name of members that are configured by flags, not by a file. Such a
+    // `raftkv` is the cluster name of members that are configured by raftexample's flags. Such a
     // member is named after its binary and its ID.
     if let ("raftkv", Some(raft)) = (cluster.as_str(), &actors.raft) {
         for program in ["raftkvd", "raftexample"] {

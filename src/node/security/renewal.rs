@@ -40,7 +40,7 @@ pub struct Renewals {
     /// Each set of certificates, with its prefix in log messages.
     all: Vec<(&'static str, Tls)>,
     replica: Option<Replica>,
-    /// The host at which peers call this member, as last passed to `Tls::expect_peers`.
+    /// The host at which peers call a `gryadka-etcd` member, as last passed to `Tls::expect_peers`.
     peer_host: Option<String>,
     /// When the expiry is next reported.
     due: Option<SystemTime>,

@@ -22,7 +22,8 @@ pub struct Newest {
     /// The key's TTL.
     pub lease: Option<Lease>,
     /// Whether an accept quorum holds this version. Once a prepare quorum has replied, such a
-    /// version is committed and no newer one is, so the key needs no further read.
+    /// version is committed and no newer one is, so the key needs no further read (rule 10 of
+    /// `caspaxos`).
     pub is_chosen: bool,
     /// How many acceptors of the accept list have reported this version.
     votes: usize,

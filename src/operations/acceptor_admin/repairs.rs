@@ -8,7 +8,7 @@
 //!
 //! - A *step* changes the configuration, and raises its number, the *epoch*. `now` is the current
 //!   configuration.
-//! - A *rescan* reads or rewrites every key, so that the current acceptors hold it.
+//! - A *rescan* reads or rewrites every key, so that a quorum of the current acceptors holds it.
 //! - A store is *torn* if it has discarded an incomplete last write.
 //! - A *resumption* restarts the cluster from the newest values on all acceptors, when too many
 //!   stores are torn or stale to repair them one by one.

@@ -1,9 +1,9 @@
 //! Runs the commands that concern the connection or the node, and records all outcomes.
 //!
 //! The connection's `Session` parses each command into a `Task`, and `perform` runs it. Commands on
-//! keys join the pipeline, and the others wait until it is empty. A *register* is the cluster's key
-//! in which a Redis key is stored, and `serves_registers` says whether this node can serve them.
-//! The last argument of `push` says whether the command may have written.
+//! keys and ready replies join the pipeline, and other tasks wait until it is empty. A *register*
+//! is the cluster's key in which a Redis key is stored, and `serves_registers` says whether this
+//! node can serve them. The last argument of `push` says whether the command may have written.
 
 use std::io;
 use std::time::{Duration, Instant};

@@ -3,9 +3,9 @@
 //! start has used the flag up.
 //!
 //! The flag makes this member the only member of a new cluster, after a majority is lost. etcd
-//! obeys it at every start, so a forgotten flag splits the cluster. Here it acts at most once, and
-//! not while the other members are a quorum that lists this one. A start calls `why_ignored`, then
-//! `recover` unless the flag is ignored, and then `record`.
+//! obeys it at every start, so a forgotten flag splits the cluster. Here it acts at most once
+//! until a start omits it, and not while the other members are a quorum that lists this one. A
+//! start calls `why_ignored`, then `recover` unless the flag is ignored, and then `record`.
 
 use std::collections::BTreeSet;
 use std::error::Error;

@@ -290,8 +290,8 @@ fn cluster_id(snapshot: &File, members: &[Listed], skipped_revisions: i64) -> io
     Ok(hash.digest().max(1))
 }
 
-/// Replaces the directory's contents with etcd's files. With `is_own`, this server's data belongs
-/// to a cluster, so it is set aside instead of deleted.
+/// Installs etcd's files from the snapshot. With `is_own`, this server's data belongs to a cluster,
+/// so it is set aside instead of deleted.
 fn install(layout: &Layout, new: &NewMember, data: &Database, is_own: bool) -> Result<(), String> {
     let [snap, wal] = [layout.snap(), layout.wal()].map(|it| it.join(STAGED));
     layout.guard()?;

@@ -11,9 +11,9 @@
 //! byte for byte; `dir=true` selects the directory if a key has the same name; `hidden=true`
 //! also lists hidden keys; `after` lists in pages; `keepTtl=true` changes only the value.
 //!
-//! Errors 209 and 210 are etcd's "Invalid field" and "Invalid POST form". Requests fail while a
-//! backup is being restored. That is checked again afterwards, because a lagging node may learn of
-//! the restore late; the argument of `check_no_restore_began` says whether the request is a read.
+//! Errors 209 and 210 are etcd's "Invalid field" and "Invalid POST form". Requests fail during a
+//! restore into an empty cluster. That is checked again afterwards, because a lagging node may
+//! learn of the restore late; the argument of `check_no_restore_began` is true for a read.
 
 pub mod json;
 mod keep_ttl;
