@@ -35,6 +35,7 @@ pub struct BootstrapGuard {
     /// When another cluster last called under a later epoch.
     called_at: Duration,
     /// The number of different seconds in which a status poll arrived, and the latest such second.
+    /// A gap resets the number only until it reaches `POLLS`. From then on it lasts until restart.
     polls: (u32, Option<u64>),
 }
 
@@ -69,6 +70,9 @@ impl BootstrapGuard {
                 self.polls = (self.polls.0.saturating_add(1), Some(now.as_secs()));
             }
         }
+        // Only the admission that would bootstrap this acceptor can be rejected. A sole acceptor
+        // always checks the evidence. One of several checks it only within `QUIET_TIME` of the last
+        // call, which is how the evidence expires.
         match &call.request {
             Request::Membership(
                 Admit { fence, is_founding: true, .. }
@@ -76,6 +80,8 @@ impl BootstrapGuard {
             ) if own.cluster.is_none()
                 && (is_alone(fence) || now < self.called_at + QUIET_TIME) =>
             {
+                // Drop the evidence from the admitting cluster itself: only another cluster counts.
+                // A sole acceptor must also have listened for calls for a while since it started.
                 self.evidence.observe(cluster, Observation::Empty);
                 self.evidence.obstacle(is_alone(fence), now)
             }

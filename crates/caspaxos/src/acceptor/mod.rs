@@ -197,6 +197,8 @@ impl<R: Registers> Acceptor<R> {
 
     fn observe(&mut self, request: &Observe) -> Result<Observed, R::Error> {
         let generation = self.membership.claim().store_version().generation;
+        // The feeds are in memory, so their ID must change at each restart, which makes readers see
+        // a gap and scan. The store's generation changes whenever the store is opened.
         let id = generation.tag ^ generation.count.rotate_left(32);
         match request {
             Observe::Feed(Coverage::Leased, from) => Ok(self.leased_feed.read(*from, id)),

@@ -58,21 +58,23 @@ pub trait Registers {
     /// Removes all registers.
     fn clear(&mut self) -> Result<(), Self::Error>;
 
-    /// Whether there is hardly any space left.
+    /// Whether the store rejects new data. A full store still has some reserved space, and the next
+    /// three methods say which writes may use it (`Acceptor::has_space_for`).
     fn is_full(&self) -> bool;
 
-    /// Whether keys can be deleted, which may use space that is reserved for it.
+    /// Whether a full store can take writes that add no data, such as deletes and their prepares.
     fn has_space_for_deletes(&self) -> bool {
         !self.is_full()
     }
 
-    /// Whether a full store can still take a little new data.
+    /// Whether a full store can still take a little new data. This is asked only while all keys are
+    /// rewritten after an absent acceptor's removal, which garbage collection waits for.
     fn has_reserve(&self) -> bool {
         self.has_space_for_deletes()
     }
 
-    /// Whether TTLs can be refreshed. Refreshes must leave enough of the reserved space for the
-    /// deletes that can free the disk.
+    /// Whether a full store can take TTL refreshes. They free nothing, so they must leave enough of
+    /// the reserved space for the deletes that can free the disk.
     fn has_space_for_refreshes(&self) -> bool {
         !self.is_full()
     }

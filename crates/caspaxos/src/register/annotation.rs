@@ -269,6 +269,9 @@ impl Lifetime {
         if outcome.verdict != kv::Verdict::Done {
             return Some(outcome);
         }
+        // The table derives `after` by replaying the stand-in, whose value is the encoded request.
+        // So replay the real command instead. Drop its comparison, which passed the first time and
+        // could fail on a long value that the table has omitted.
         let index = outcome.after.modified_index;
         let command = match (self.is_refresh(), &submission.command) {
             // The request table omits long values. If the key has only been refreshed since, its

@@ -108,6 +108,12 @@ impl Repairer {
     }
 
     /// Halts if one acceptor has kept running while half or more have started on old copies.
+    ///
+    /// That acceptor, the *witness*, is confirmed although its own records show half or more to be
+    /// stale. It cannot have been confirmed with such records, so it served before they started.
+    ///
+    /// The halt ends if the witness responds unconfirmed, as after a restart. It also ends once a
+    /// quorum responds that is not stale by the witness's records, and no stale store still serves.
     fn halt(
         &mut self,
         now: &Configuration,
@@ -140,7 +146,9 @@ impl Repairer {
     fn repair_one(&self, ours: ClusterId, now: &Configuration, before: &Statuses) -> Next {
         let statuses = &self.previous;
         let is_intact = |it: &AcceptorStatus| is_intact(ours, it);
-        // Require the same status twice, to skip an acceptor that is starting or being admitted.
+        // An acceptor is damaged if it has no cluster, or if it is unconfirmed and an intact peer
+        // has recorded a version that its store does not continue (see `refuted_by`). Require the
+        // same status twice, to skip an acceptor that is starting or being admitted.
         let is_damaged = |id: &&AcceptorId| {
             let Some((was, is)) = before.get(*id).zip(statuses.get(*id)) else { return false };
             let mut known = before.values().filter(|it| is_intact(it)).map(|it| it.known.get(*id));
@@ -234,6 +242,7 @@ fn resume(now: &Configuration, copies: Statuses, stale: &[AcceptorId]) -> Option
         })
     };
     Some(match in_flight {
+        // The proposer's configuration is outdated, so decide nothing until it has the newest.
         _ if fence.epoch > now.epoch => Next::Nothing,
         _ if !missing.is_empty() => {
             wait(&format!("acceptors {missing:?} do not respond, or have lost their data"))
@@ -242,6 +251,7 @@ fn resume(now: &Configuration, copies: Statuses, stale: &[AcceptorId]) -> Option
         Some(it) if copies.values().any(|copy| copy.claim.epoch < it.epoch) => {
             Next::Resume(fence, copies.into_keys().collect())
         }
+        // All stores have the fence and none needs another resumption. End it once all serve.
         Some(it) if stale.is_empty() && torn.is_empty() => {
             match copies.values().all(|copy| copy.is_confirmed) {
                 true => Next::Step(it.last_step(now)),
@@ -274,7 +284,8 @@ pub fn finish_without_self_repair(
     Some(Next::Step(if is_complete { now.resumption()?.last_step(now) } else { waiver }))
 }
 
-/// The acceptors in `statuses` that are stale, going by the records of one of `witnesses`.
+/// The acceptors in `statuses` that are stale, going by the records of one of `witnesses`. A store
+/// `continues` a recorded version if it has everything that the acceptor had at that version.
 fn refuted_by<'a>(
     witnesses: impl IntoIterator<Item = &'a AcceptorStatus> + Clone,
     statuses: &Statuses,

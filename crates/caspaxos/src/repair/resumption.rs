@@ -65,6 +65,8 @@ pub(crate) fn begin(
 ) -> Result<Fence, &'static str> {
     let Fence { configuration, age, mut floor, .. } = newest_fence(copies);
     let mut next = configuration.ok_or("no copy has a configuration")?;
+    // The copies are known to hold each earlier write only if all have the same accept quorum, and
+    // none was taken during a change of acceptors. An unfinished resumption is not such a change.
     let is_alike = |it: &Configuration| {
         (it.is_settled() || it.resumption().is_some())
             // Torn stores can do without an acceptor that has left the lists. Old copies cannot,
@@ -78,9 +80,12 @@ pub(crate) fn begin(
             false => "an acceptor was being added, removed or repaired",
         });
     }
+    // An unfinished resumption has already raised the prepare quorum and the stores' ages, so take
+    // the original size and ages from its record.
     let earlier = next.resumption();
     let prepare = earlier.as_ref().map_or(next.prepare.size, |it| it.prepare);
-    // With equal ages, no value is ignored. A torn store may lack a value that is still current.
+    // The ages show which copies are later, so that a collected key's value can be ignored. A torn
+    // store may lack a value that is still current, so give all the same age, which ignores none.
     let age_of = |it: &AcceptorStatus| if is_from_copies { it.fence.age } else { age };
     let ages = earlier.filter(Resumption::is_from_copies).map_or_else(
         || copies.iter().map(|(id, it)| (id.clone(), age_of(it))).collect(),

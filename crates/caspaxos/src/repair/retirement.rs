@@ -42,6 +42,8 @@ impl AcceptorStatus {
     /// Reports the acceptor as crowded if tombstones take a third of the space that its other data
     /// leaves. The rest is for those that arise during the rescan and the next retention period.
     pub fn note_space(&mut self, Space { limit_bytes, tombstone_bytes, free_bytes }: Space) {
+        // The other data leaves `tombstone_bytes + free_bytes`. Tombstones exceed a third of that
+        // exactly when they exceed half of `free_bytes`.
         if tombstone_bytes > (free_bytes / 2).max(limit_bytes / 100 * NEGLIGIBLE_PERCENT) {
             self.known.insert(CROWDED.into(), Default::default());
         }

@@ -56,7 +56,8 @@ pub fn cause(id: &AcceptorId, status: &AcceptorStatus, call: &Call) -> Option<Ca
     // Stores that are only torn have one history, so resuming overwrites no write of theirs.
     let is_resumption = is_resumption && next.resumption().is_none_or(|it| it.is_from_copies());
     let is_target = |it: &Configuration| it.repairing().is_some_and(|target| target.id == *id);
-    // A retired store is not known to be corrupt, even if it has kept running.
+    // Save when this store first learns that it is the target. A confirmed store needs no copy if
+    // it has left because it is corrupt, but it does if the others have retired it as absent.
     let is_retired = next.repairing().is_some_and(|target| target.is_retired);
     let is_repair = is_target(next) && !is_target(current) && (is_retired || !status.is_confirmed);
     match (is_resumption, is_repair) {

@@ -161,6 +161,8 @@ impl Membership {
             // Skip the epoch check: the acceptor may be unable to catch up until it is confirmed.
             Request::Membership(Confirm { store_version, .. }) => {
                 let own = self.claim();
+                // Confirm only the version that the proposer has checked, because the store may
+                // have been reopened since. For a store that serves, the request changes nothing.
                 let is_it = self.generations.serves() || *store_version == own.store_version();
                 (!is_it || self.is_torn()).then_some(Reply::Unconfirmed(own))
             }
@@ -209,6 +211,8 @@ impl Membership {
                 self.raise_fence(fence)
             }
             MembershipRequest::Note { of, claim } => {
+                // Record the claim only if that store has everything that it had at the recorded
+                // version (`continues`). Otherwise the reply shows the proposer that it is stale.
                 let known = self.known.entry(of.clone()).or_default();
                 if claim.continues(*known) {
                     *known = claim.store_version();
@@ -296,6 +300,9 @@ impl Membership {
     /// Raises the fence. An unconfirmed acceptor raises it too, so that it can record the others'
     /// store versions. But it replies `Unconfirmed`, so that the proposer does not count it: its
     /// store may still be replaced by a newer copy.
+    ///
+    /// `doubt` makes the store unconfirmed. That is needed after a missed step, during which the
+    /// acceptor may have been removed and replaced under the same name.
     fn raise(&mut self, fence: &Fence) -> Reply {
         if fence.epoch > self.fence.epoch && !self.has_stayed(fence.epoch) {
             self.generations.doubt();
@@ -314,7 +321,8 @@ impl Membership {
         }
     }
 
-    /// Whether the acceptor has certainly been a member all the time up to this later epoch.
+    /// Whether the acceptor has certainly been a member all the time up to this later epoch: it is
+    /// in the configuration that it has stored, and no other configuration lies in between.
     fn has_stayed(&self, epoch: Epoch) -> bool {
         let configuration = self.fence.configuration.as_ref();
         let is_member = self.id.as_ref().zip(configuration).is_none_or(|(own, known)| {

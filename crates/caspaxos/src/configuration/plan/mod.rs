@@ -16,6 +16,11 @@
 //! ```
 //!
 //! A *rescan* rewrites every key under the active configuration. If one is needed, it comes first.
+//!
+//! A step is safe only if its prepare quorums intersect the accept quorums of every configuration
+//! since the last rescan (`configuration/step.rs`). Majorities intersect if their lists differ by
+//! one acceptor, but may not if they differ by two. So each change of the accept list is followed
+//! by a rescan. The shape in between comes from CASPaxos §2.3.
 
 use crate::configuration::{AcceptorId, Epoch, Quorum};
 

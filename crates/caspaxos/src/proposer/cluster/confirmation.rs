@@ -60,7 +60,7 @@ pub struct Confirmation {
 }
 
 impl Confirmation {
-    /// After this many retries, unresponsive acceptors are skipped.
+    /// After this many retries, which take one round timeout, unresponsive acceptors are skipped.
     const RETRIES_BEFORE_LEAVING_OUT: u32 = 4;
     /// After this many retries, the task gives up on an acceptor that is still unconfirmed. The
     /// next call to that acceptor starts it again.
@@ -106,6 +106,7 @@ impl Confirmation {
         let mut silent = self.others(&context.configuration);
         silent.retain(|id| !self.noted.contains(id));
         self.note(&silent, context);
+        // `confirm` needs a majority if the store has served, or if an acceptor may be skipped.
         let needs_witnesses = self.has_served() || (self.retries > 0 && !silent.is_empty());
         if needs_witnesses && !self.is_confirmed && self.refuted.is_none() {
             // Ask for the statuses, to find stale witnesses. The first try asks along with `Note`,
@@ -132,6 +133,8 @@ impl Confirmation {
         let is_itself = from == self.acceptor;
         match reply {
             Some(Reply::Noted(known)) if !is_itself => {
+                // The peer returns the newest version that it has recorded. The store is stale if
+                // it lacks anything that it had at that version, which `continues` rules out.
                 if known == self.claim.store_version() {
                     self.noted.push(from);
                     self.confirm(context);
@@ -208,10 +211,13 @@ impl Confirmation {
         !configuration.has(&self.acceptor) || (self.is_confirmed && has_all)
     }
 
-    /// Confirms the acceptor if enough others have recorded its store version. That takes a
-    /// majority of the acceptor itself and its *witnesses*: those that recorded it and are not
-    /// known to be stale. A store that has never served needs no majority if all others have
-    /// recorded it.
+    /// Confirms the acceptor if no peer's record shows it to be stale, and both of these hold:
+    ///
+    /// - The acceptor and its *witnesses* are a majority of all acceptors. A witness has recorded
+    ///   the version, and its own store is not stale by the acceptor's record of it. A store that
+    ///   has never served needs no majority if all others have recorded the version.
+    /// - No peer is still awaited, because any one of them may hold the only record of a later
+    ///   version. The wait ends early if, after a retry, all missing peers are unreachable.
     fn confirm(&self, context: &mut Context) {
         let others = self.others(&context.configuration);
         let count = |list: &[AcceptorId]| others.iter().filter(|id| list.contains(id)).count();

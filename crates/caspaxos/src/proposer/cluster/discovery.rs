@@ -127,13 +127,16 @@ impl StatusResponses {
         holder: AcceptorId,
         cluster: ClusterId,
     ) -> Result<DiscoveryResult, Unidentified> {
+        // Report that `cluster` is not the previous one only once all have responded. Until then,
+        // the unresponsive acceptors may still turn out to be a quorum of the previous cluster.
         let is_previous = self.check_previous(cluster, &holder);
         if is_previous.is_ok() {
             self.check_configuration(cluster)?;
         }
         self.check_silent()?;
         is_previous?;
-        // Another proposer may be bootstrapping the cluster right now.
+        // If the ID follows from the current nonces, no store has been replaced. The empty ones
+        // then only await their admission, as while another proposer bootstraps the cluster.
         if self.newest().epoch == Epoch::FOUNDING && cluster == self.bootstrap_id() {
             return Ok(DiscoveryResult::Founds(cluster));
         }

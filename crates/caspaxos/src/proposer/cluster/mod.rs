@@ -127,7 +127,8 @@ impl Proposer {
             // A removed register has no lineage (its record of recent changes), so writes tried on
             // it fail as unknown. Any register may be gone, unless all the missed ages are
             // *watermarks*: collections that only raise a bound on ballots, and allow removals
-            // several ages later.
+            // several ages later. The fence's age is a watermark if `since` is set, and so are all
+            // ages after `since`. That covers the missed ages unless `since` is one of them.
             let since = fence.collected.watermark_since();
             let is_next = fence.age.0 == context.age.0 + 1;
             if since.is_none_or(|since| !is_next && since > context.age) {

@@ -172,6 +172,10 @@ impl Reconfiguration {
     /// The requests of the admission stage. Each newcomer is first asked for its status, which has
     /// its store's random ID (nonce). The old acceptors are then asked for the configuration
     /// register, and only after a quorum of them has replied is that store admitted.
+    ///
+    /// An empty store must never stand in for an earlier store of the same name that has served.
+    /// So it is not admitted if the read finds an *obstacle*: a proposed next configuration under
+    /// which such a store may have promised or accepted something.
     fn admission_requests(&self, context: &Context) -> Vec<(&AcceptorId, Request)> {
         let newcomers = self.newcomers().filter_map(|id| {
             let Some(nonce) = self.admission.nonce(id) else { return Some((id, Request::Status)) };
@@ -210,6 +214,8 @@ impl Reconfiguration {
     }
 
     /// Handles a read of the configuration register from an acceptor of the old configuration.
+    /// Only the reads up to the first prepare quorum are searched for obstacles. If there is one,
+    /// this step takes over that proposal. Otherwise the quorum lets `ask` admit the newcomers.
     fn on_read(&mut self, from: AcceptorId, record: &Record, context: &mut Context) -> Progress {
         let was_current = self.is_current();
         note(&mut self.done, from);
@@ -242,6 +248,8 @@ impl Reconfiguration {
             (Stage::Admitting, Some(Reply::Status(status)))
                 if self.newcomers().any(|id| *id == from) =>
             {
+                // If this store is newly seen, read the configuration register again. Only a read
+                // that begins after this status can show whether an earlier store has served.
                 match self.admission.identify(from, &status, self.cluster) {
                     true => self.ask_again(context),
                     false => Progress::Waits,

@@ -73,6 +73,9 @@ enum Verdict {
 }
 
 impl Item {
+    /// A key is removed only if all acceptors that have a value hold the same tombstone, and `due`
+    /// covers both of its numbers. The counter shows that the tombstone predates the due watermark.
+    /// The index must be covered because a re-created key continues from the floor's index.
     fn verdict(&self, due: TombstoneFloor) -> Verdict {
         let mut accepted = self.read.iter().map(|(_, ballot)| *ballot).filter(|it| !it.is_zero());
         let newest = accepted.clone().max().unwrap_or(Ballot::ZERO);
@@ -153,7 +156,9 @@ impl GarbageCollection {
     }
 
     /// Handles a reply to a new watermark. Returns its fence once every acceptor has replied that
-    /// this request, and not an earlier one, raised its age.
+    /// this request, and not an earlier one, raised its age. Proposers adopt a floor only with a
+    /// new age. So if another request had raised the same age with a lower floor, a proposer could
+    /// pass the fence with ballots below this floor.
     fn on_raised(
         &mut self,
         from: AcceptorId,

@@ -50,6 +50,7 @@ impl Proposer {
             let age = context.age.next_in(sweeping.epoch);
             // Every age after `since` was raised for a watermark. The fence says so, because a
             // proposer that has missed some of them must know how many watermarks have passed.
+            // It cannot count across the jump in age at a new epoch, so `since` starts over there.
             let since =
                 if age.0 == context.age.0 + 1 { context.watermarks_since } else { context.age };
             let fence = Fence {

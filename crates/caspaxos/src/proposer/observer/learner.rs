@@ -140,8 +140,14 @@ impl Learner {
         None
     }
 
-    /// Handles the end of a command, which succeeded if `is_done`. Unless the key is now resolved,
-    /// it queues another: a prepare and accept if a read missed the hint and no new hint arrived.
+    /// Handles the end of a command, which succeeded if `is_done`. The doubt ends if the hinted
+    /// index was found chosen and no read is owed. Otherwise a failed command is retried, and:
+    ///
+    /// - A command is *outdated* if a hint or a request to read arrived after it began. It cannot
+    ///   rule out a newer value, so a plain read follows.
+    /// - Any other read has missed the hint, so a prepare and accept follow.
+    /// - Any other prepare and accept end the doubt, because their higher ballot has either chosen
+    ///   the hinted value or displaced it.
     pub fn on_ended(&mut self, id: u64, is_done: bool, now: Instant) {
         let Some(key) = self.running.remove(&id) else { return };
         let doubt = self.doubts.get_mut(&key).expect("a key stays in doubt while it is read");

@@ -80,6 +80,8 @@ impl WatchStart<'_> {
         };
         // An index beyond the key's next one must come from a listing of a parent directory.
         let is_foreign = wait_index > index + 1;
+        // The checks below for a listing and for an absent key need a current mirror. Any other
+        // watch can start from an outdated one, because it gets the later changes as they arrive.
         if !self.is_current && (is_foreign || written == 0) {
             return None;
         }
@@ -91,11 +93,15 @@ impl WatchStart<'_> {
                 let position = Position::Uncertain(written, self.context.now);
                 return Some(Ok((position, Indexed::new((), index, None))));
             }
+            // An absent key's `index` is an upper bound on the indices of collected tombstones. So
+            // a client that waits at or below it may have missed a delete.
             None => written == 0 && (is_foreign || wait_index <= index),
         };
         Some(match is_missed {
             false => start(Some(written)),
+            // The client may repeat the listing's index and get the same response, so delay it.
             true if is_foreign && !self.has_paused => return None,
+            // `None` makes the key's current version the first event.
             true if written > 0 => start(None),
             true => Err(cleared("the key is absent and its history is gone; read it again", index)),
         })

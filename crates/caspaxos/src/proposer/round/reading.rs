@@ -69,6 +69,9 @@ impl Round<'_> {
         if !is_newest_seen {
             return;
         }
+        // Write back once the wait is over, or if too few acceptors are left that could hold the
+        // newest value. With full acceptors, wait even then: they may reject the write-back, and
+        // further replies may still form a quorum on an older value.
         let is_late = reading.read_deadline.is_some_and(|until| until <= context.now);
         if is_late || !(is_full || reading.can_still_be_held_by(accept, &work.lost)) {
             return self.begin_change();

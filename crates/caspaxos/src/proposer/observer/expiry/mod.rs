@@ -93,6 +93,8 @@ impl Candidate {
         self.lease.is_some_and(|own| own.countdown() == lease.countdown())
     }
 
+    /// Whether this entry stands for the version. A version with a lease is matched by its
+    /// countdown alone, so its index may differ from the entry's.
     fn includes(&self, index: u64, lease: Option<Lease>) -> bool {
         match lease {
             Some(lease) => self.has_countdown_of(lease),
@@ -179,7 +181,8 @@ impl Expiry {
         (self.keys.len() as u64, self.expired)
     }
 
-    /// When the TTL ends on this clock, without the margin for drift.
+    /// When the TTL ends on this clock, without the margin for drift, or when the lease's absolute
+    /// deadline passes if that is earlier.
     pub(crate) fn ends_at(&self, key: &Key, lease: Lease) -> Option<Instant> {
         let mut candidates = self.keys.get(key)?.candidates.iter();
         let candidate = candidates.find(|each| each.has_countdown_of(lease))?;
@@ -187,6 +190,8 @@ impl Expiry {
         let passes_at = lease.deadline().and_then(|deadline| self.deadlines.passes_at(deadline));
         Some(match (passes_at, candidate.deadline) {
             (Some(passes_at), Some(_)) => passes_at.min(ends_at),
+            // The deadline has been applied, so `overdue_at` may be its time. That time does not
+            // include the TTL's margin, which therefore must not be subtracted.
             (Some(passes_at), None) => passes_at.min(candidate.overdue_at),
             (None, _) => ends_at,
         })
