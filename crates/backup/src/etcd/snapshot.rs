@@ -193,6 +193,8 @@ fn find_compaction(
     max_bytes: u64,
     mut size_at: impl FnMut(i64) -> io::Result<u64>,
 ) -> io::Result<i64> {
+    // `small` starts with only the live data, so the slack is 1% of the room for history. The
+    // search ends at any size within the slack below `max_bytes`, and aims at its middle.
     let (slack_bytes, mut bisects) = (max_bytes.saturating_sub(small.1) / 100, false);
     while large.0 + 1 < small.0 && small.1 + slack_bytes < max_bytes {
         let excess_bytes = large.1 - max_bytes + slack_bytes / 2;

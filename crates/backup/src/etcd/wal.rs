@@ -156,7 +156,9 @@ impl Log {
             SNAPSHOT => {
                 let Marker { index, term, .. } = decode(data, "snapshot")?;
                 self.snapshots.insert(index);
-                // A leader's snapshot replaces all entries of earlier terms, at any index.
+                // Terms never decrease along a log. So a snapshot with a later term than the last
+                // entry replaces all entries so far, even those with a higher index. A snapshot
+                // above `base_index` replaces nothing here, because the caller lacks its state.
                 if index <= self.base_index && term > self.last_term {
                     (self.last_term, self.last_index) = (term, self.base_index);
                     self.kept.clear();
