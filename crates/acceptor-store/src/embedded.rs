@@ -345,6 +345,9 @@ impl Registers for DiskRegisters {
             && self.disk.has_space_for_deletes(self.writes.size_bytes() as u64)
     }
 
+    /// Whether a full store may take new data while all keys are rewritten after an absent
+    /// acceptor's removal. The checks for deletes and refreshes look only at the disk. This one
+    /// needs both to pass, and also some of the memory that a full node keeps in reserve.
     fn has_reserve(&self) -> bool {
         self.has_space_for_deletes()
             && self.has_space_for_refreshes()
