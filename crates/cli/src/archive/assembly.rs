@@ -155,10 +155,14 @@ impl Archive {
         let stated = &|file: &FileName| StatedVersion::read(&self.directory, file);
         let (witnesses, chosen) =
             (ChainEvidence { chain: choice.chain, version, stated }, choice.base());
+        // The users *held* at a point if a file from then or later shows the same version. That
+        // search starts at the chosen backup, so an earlier `base` must also have the chosen one's
+        // users (`held_in`).
         let held_at = |point| {
             (base == chosen || witnesses.held_in(chosen)) && witnesses.held_at(chosen, point)
         };
         if match when {
+            // The backup was taken at this revision, so it needs no other evidence.
             When::Revision(revision) if revision == base.last => true,
             When::Time(time) => held_at(Point::Time(time)),
             When::Revision(_) | When::Current => held_at(Point::Revision(choice.revision)),
