@@ -65,10 +65,11 @@ pub struct Transfer<'t> {
 }
 
 impl Request {
-    /// For a large request that a proxy may still be forwarding, returns when the node last
-    /// responded to another request. That counts as progress: the node is responsive, so the large
-    /// request must still be on its way. Without this, large writes fail in scenario `proxies` of
-    /// `bin/campaign links`.
+    /// The time of progress that TCP cannot show. A request is *in transit* while sent bytes are
+    /// unacknowledged, and once its response has begun. A large request that is not in transit may
+    /// be inside a proxy that is still forwarding it. So each response of the node to another
+    /// request counts as its progress, up to the time that a proxy may need (`limit`). Without
+    /// this, large writes fail in scenario `proxies` of `bin/campaign links`.
     fn advanced_unseen_at(&self, latency: &Latency) -> Option<Instant> {
         if self.bytes < LARGE_BYTES || self.progress.is_in_transit() {
             return None;
@@ -81,6 +82,8 @@ impl Request {
         self.progress.silent_from().max(self.advanced_unseen_at(latency))
     }
 
+    /// Whether the request or its response is large and has advanced recently, on the wire or
+    /// behind a proxy. In contrast, `is_in_transit` also holds for small or stuck transfers.
     fn is_transferring(&self, latency: &Latency) -> bool {
         self.progress.is_transferring()
             || self.advanced_unseen_at(latency).is_some_and(|at| at.elapsed() < SILENCE)
@@ -161,7 +164,8 @@ impl Transfer<'_> {
         &self.request.progress
     }
 
-    /// Like [`Self::wait`], for the response to a batch.
+    /// Like [`Self::wait`], for the response to a batch. A late response is dropped, because
+    /// reading it has already returned its connection to the pool.
     pub async fn response<T: 'static, E>(
         &self,
         timeout: Duration,
@@ -169,6 +173,7 @@ impl Transfer<'_> {
     ) -> Option<Result<T, E>> {
         let left_at = Instant::now();
         let result = self.wait(&self.request, timeout, response, drop).await;
+        // `false` is `is_overdue`. `wait` has recorded an overdue response, and this keeps that.
         if let Some(Ok(_)) = result {
             self.transfers.latency.note_response(left_at.elapsed(), false);
         }
@@ -186,9 +191,17 @@ impl Transfer<'_> {
         self.wait(&Request { bytes: 0, ..self.request.clone() }, timeout, handshake, keep).await
     }
 
-    /// Waits for the response to a request that has just begun. Returns `None` once the request has
-    /// made no progress for `timeout`, and has used its [allowance](Latency::allowance). A response
-    /// that comes later is passed to `keep`.
+    /// Waits for the response to a request that has just begun. Returns `None` only after all of
+    /// these waits, in this order:
+    ///
+    /// 1. Until the request has made no progress for `timeout`. It is then *overdue*, and a
+    ///    response from now on sets the node's allowance and marks the node as overloaded.
+    /// 2. Until the [allowance](Latency::allowance) has passed since the start.
+    /// 3. On an overloaded TLS link, until `OVERLOAD` has passed since the start, because giving up
+    ///    costs another handshake. This is skipped for a request that is stuck in transit.
+    /// 4. As in step 1, if there has been progress within the last `timeout`.
+    ///
+    /// If the link then listens and the response still comes, it is passed to `keep`.
     async fn wait<T: 'static, E>(
         &self,
         request: &Request,
@@ -206,7 +219,8 @@ impl Transfer<'_> {
             }
             is_overdue = true;
             sleep_until(left_at + latency.allowance()).await;
-            // During an overload, wait longer rather than pay for another TLS handshake.
+            // Not in transit means that the other host has the request, so it may just be busy.
+            // Keepalive probes end the wait early if that host restarts.
             if self.transfers.spares_handshakes() && !request.progress.is_in_transit() {
                 let _probing = request.progress.probe_host();
                 sleep_until(left_at + OVERLOAD).await;

@@ -88,8 +88,9 @@ impl Window {
         MAX_BATCH_CALLS - self.withheld
     }
 
-    /// Whether a call of `call_bytes` may join a batch of `batch_bytes`. While batches are shrunk
-    /// after a timeout, a large call is sent alone.
+    /// Whether a call of `call_bytes` may join a batch of `batch_bytes`. Normally the last call may
+    /// overshoot `BATCH_BYTES`. While batches are shrunk after a timeout, that limit shrinks in
+    /// proportion to `calls` and is strict, so a large call is sent alone.
     pub fn fits(&self, batch_bytes: usize, call_bytes: usize) -> bool {
         match self.withheld {
             0 => batch_bytes < BATCH_BYTES,
@@ -144,6 +145,8 @@ impl Window {
         self.in_flight -= 1;
         self.fastest = self.fastest.into_iter().chain(round_trip).min();
         if let Some((recent, took)) = self.recent.as_mut().zip(round_trip) {
+            // `recent` falls immediately, but needs 64 slow batches to rise from zero to
+            // `SLOW_SYNC`. So only a disk that stays slow widens the window.
             *recent = took.min(*recent + SLOW_SYNC / 64).min(2 * SLOW_SYNC);
         }
     }
