@@ -61,9 +61,14 @@ impl Capacity {
     }
 
     /// Whether this follower has the disk space and memory to accept the entries of a message.
-    /// `ResourceAccount::admit` decides. A full follower accepts more if the leader has no quorum
-    /// without it, unless the entries that are already committed (`backlog`) would exhaust its
-    /// memory.
+    ///
+    /// `ResourceAccount::admit` decides. A full follower normally rejects entries and falls behind.
+    /// With `is_quorum_full`, the leader cannot commit without it. `admit` then accepts a message
+    /// that ends with uncommitted entries, even if memory is exhausted. That flag is set if:
+    ///
+    /// - the voters with room are not a quorum even when all of them run; or
+    /// - they are not a quorum because some are down (`is_needed_for`), and this follower has the
+    ///   memory for its `backlog`, the entries that were committed without it (`can_help`).
     pub(crate) fn has_room_for(&self, rpc: &AppendRequest, account: &ResourceAccount) -> bool {
         // Only a follower that rejects some entries needs to look at them.
         if !rejects_entries(account) {
@@ -82,7 +87,8 @@ impl Capacity {
         let mut backlog = backlog.into_iter().fold(Cost::default(), |sum, cost| sum + cost);
         let last = rpc.entries.last().map(|entry| entry.log_id.index);
         if last >= committed && backlog.history_bytes <= account.step_bytes() {
-            // A few missed deletes must not make this follower reject the compaction after them.
+            // The whole backlog is in this message, and its deletes leave little history. They must
+            // not make this follower reject the compaction after them.
             backlog.history_bytes = 0;
         }
         let can_help = account.admit(UNNEEDED_FOLLOWER, backlog) != Err(Shortage::Memory);
@@ -94,6 +100,8 @@ impl Capacity {
         match account.admit(Role::Follower { is_quorum_full, is_committed }, cost) {
             Err(_) => false,
             Ok(Source::Free) => true,
+            // The disk is full. A needed follower takes any entry while half of the reserve is
+            // free, and any other follower gets here only with deletes.
             Ok(Source::Reserve) if is_quorum_full => {
                 !is_planted!(FullDisksEndReads) && disk.has_space_for(bytes)
             }

@@ -152,6 +152,8 @@ impl Capacity {
                 let bytes = self.refresh_bytes(write);
                 let turn = self.refresh_budget.acquire_many(bytes.min(REFRESH_BYTES.into()) as u32);
                 permit = Some(timeout_at(deadline, turn).await.ok()?.ok()?);
+                // Require room for all refreshes in flight. The semaphore limits them to
+                // `REFRESH_BYTES` in total, or to a single larger one.
                 bytes.max(REFRESH_BYTES.into()) + KEPT_FOR_DELETES_BYTES
             }
             (Effect::FreesMany, _) => disk.deletion_bytes(),

@@ -157,16 +157,21 @@ impl Condition {
             (_, Event::Rejected(cause)) => stop(cause, None),
             (_, Event::Diverged(cause)) => stop(cause, Some(Remedy::Distrust)),
             (_, Event::Stale(cause)) if policy == SelfRepair::Off => stop(cause, None),
+            // A placeholder or a new store is expected to be behind the recorded generation.
             (Fenced(DistrustReason::Damaged | DistrustReason::Emptied), Event::Stale(_)) => {
                 self.clone()
             }
             (_, Event::Stale(_)) => Fenced(DistrustReason::Stale),
             (Intact, Event::Lost) => Fenced(DistrustReason::Emptied),
             (Fenced(DistrustReason::Emptied), Event::LossUnconfirmed) => Intact,
+            // A stale or corrupt store is given up. A torn or new one is kept, and awaits
+            // `Admitted`.
             (
                 Fenced(doubt @ (DistrustReason::Stale | DistrustReason::Damaged)),
                 Event::QuorumConfirmed,
             ) => stop(Cause::Untrusted(*doubt), Some(Remedy::SetAside)),
+            // A new store stays `Emptied`. A stale one gets here only by resuming, and continues as
+            // `Torn`. A placeholder is never admitted.
             (
                 Fenced(DistrustReason::Emptied),
                 Event::Admitted { doubt: doubt @ DistrustReason::Emptied, floor },
@@ -205,7 +210,9 @@ impl Condition {
         matches!(self, Condition::Intact | Condition::CatchingUp { .. })
     }
 
-    /// Whether the replica may vote for a candidate whose log ends at `last`.
+    /// Whether the replica may vote for a candidate whose log ends at `last`. A torn store votes
+    /// while it catches up, or a cluster in which all stores are torn could elect no leader. It
+    /// requires the floor in place of the entries that it may have lost.
     pub(crate) fn may_vote(&self, last: Option<Position>) -> bool {
         match *self {
             Condition::Intact => true,
@@ -215,6 +222,7 @@ impl Condition {
     }
 
     /// Whether the replica's records of other members' nonces and generations can be trusted.
+    /// A torn or stale store has kept its records, whereas a new one or a placeholder began empty.
     pub(crate) fn is_witness(&self) -> bool {
         self.may_take_part()
             || matches!(self, Condition::Fenced(DistrustReason::Torn | DistrustReason::Stale))

@@ -114,6 +114,8 @@ impl LeaseTimers {
             }
             // As in etcd, nothing is deleted from data that may be corrupt.
             let may_expire = !is_restoring && !state.pin_v3().alarms().is_corrupt();
+            // A failed round counts as a loss of leadership. As after an election, the lessor then
+            // briefly spares the leases that have just expired.
             let leads = may_expire && !has_failed && expiry.core.leads();
             let mut due = self.with(|lessor, now| lessor.round(leads, now));
             if !due.is_empty()

@@ -253,11 +253,14 @@ impl QuorumMonitor {
         let membership = metrics.membership_config.membership();
         let reachability = &self.core.quorum.reachability;
         let (cut_off, eligible) = (reachability.cut_off(now), reachability.eligible(now));
+        // `cut_off` has the members that report that they cannot call this replica. One such report
+        // is required, because missing responses alone only show a lost quorum (`check_responses`).
         let is_uncalled = !cut_off.is_empty() && !reachability.is_eligible(now, membership);
         let why_unwritable = self.capacity.why_unwritable();
         let yields = (is_uncalled || why_unwritable.is_some()) && !eligible.is_empty();
         self.core.quorum.allow_campaigns(!yields);
-        // Waits for the successor to catch up: it would otherwise reject the transfer.
+        // A leader that cannot store data waits until its successor has the whole log. A leader
+        // that no quorum can call starts the transfer immediately.
         let may_hand_over = is_uncalled || self.placement.is_successor_caught_up();
         if yields && self.core.leader() == Some(me) && now >= state.hands_over_at && may_hand_over {
             state.hands_over_at = now + UNREACHED_ELECTIONS * longest;
@@ -274,6 +277,8 @@ impl QuorumMonitor {
                 ),
             }
             if is_uncalled {
+                // Renewals may not have reached this leader, so restart all lease and TTL
+                // countdowns.
                 self.expiry_guard.restart_all_countdowns().await;
             }
             // The checks continue while the successor catches up.

@@ -28,6 +28,11 @@ impl ElectionState {
     ///
     /// Followers grant no vote until the leader's lease, `max`, has expired. They then campaign in
     /// id order, in separate time slots, so that the first attempt does not split the vote.
+    ///
+    /// The slots share two thirds of `spread` equally, which includes four round trips. Each
+    /// follower picks a random time in the second half of its slot, so campaigns are at least half
+    /// a slot apart. With three voters, that is more than a round trip. Without a known leader
+    /// there are no slots, and the timeout is random (§5.2 of the Raft paper).
     fn timeout(
         &self,
         me: ReplicaId,
@@ -86,6 +91,8 @@ impl ElectionTimer {
                 self.follow_until(due).await;
                 continue;
             }
+            // A sole candidate wins once its vote is durable. Another campaign would only restart
+            // that.
             let is_waiting_for_disk = is_alone && standing.is_candidate;
             let is_reluctant =
                 self.core.settings.priority() == 0 || !self.core.quorum.may_campaign();
@@ -93,6 +100,8 @@ impl ElectionTimer {
                 // Keep `random`: a new one could postpone `first_due`, which would reset `skipped`.
                 skipped += u32::from(self.core.takes_part());
             } else {
+                // `prepare_campaign` is false if the store is distrusted or, soon after a start,
+                // lacks entries that a peer has applied.
                 if !is_waiting_for_disk
                     && self.trust.prepare_campaign(standing.voters.contains(&me)).await
                 {

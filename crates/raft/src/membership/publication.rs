@@ -109,7 +109,8 @@ impl Publisher {
 
     /// Asks the leader to record a member's publication. An unknown member, or one with another
     /// store, is rejected here without an entry, so that non-members cannot fill the Raft log. That
-    /// rejection may rest on outdated state, in which case the member asks again.
+    /// rejection rests on the applied state, which may be outdated. The member asks again after
+    /// `NotMember`, but takes `OtherNonce` to mean that it has lost its data.
     pub(crate) async fn request_publication(
         &self,
         publication: Publication,
@@ -126,7 +127,13 @@ impl Publisher {
         }
     }
 
-    /// Asks the leader to record this replica's profile. Returns false to retry without a pause.
+    /// Asks the leader to record this replica's profile. Returns whether the publication was
+    /// accepted or rejected. If so, the caller, `tend`, pauses before another attempt.
+    ///
+    /// `OtherNonce` stops the replica. A repaired member's own state has its old nonce until it
+    /// applies the entry that readmitted it. So `tend` calls this only while the store is trusted,
+    /// and a new store is trusted only once it has applied that entry. This does not cover a
+    /// restart in between: a store that starts with the entry in its log need not apply it first.
     pub(crate) async fn publish_itself(&self) -> bool {
         if self.core.state.members().url(self.core.id).is_none() {
             return false;

@@ -116,7 +116,8 @@ impl Divergence {
         let has_others_url = member_list.urls.iter().any(|(id, url)| *id != me && url == given);
         // Pass if this process responded at the registered URL (a report's `life` is its sender's
         // random `seed`), or if nobody did and the flags give the same URL. If the flags give
-        // another URL, wait, and then pass unless that URL is another member's.
+        // another URL, wait, and then pass unless that URL is another member's. The two empty arms
+        // stop the replica, whereas the last arm makes the caller try again.
         match at_url {
             _ if is_planted!(TrustsDirectory) => return Ok(()),
             Some(there) if there.life == self.core.settings.seed => return Ok(()),
@@ -215,10 +216,14 @@ impl Divergence {
             self.core.report_of(cluster, (id, &in_log.peer_url), self.core.report_timeout());
         let (original, (newest, reports)) =
             join(original, self.reporter.gather_reports(cluster)).await;
+        // The newest membership may be an entry that was overwritten. So prefer the list of the
+        // most advanced peer that has applied the log up to that position.
         let peers = reports.iter().filter(|(peer, it)| **peer != id && it.applied >= newest.since);
         let member_list =
             peers.max_by_key(|(_, it)| it.applied).map_or(&newest, |(_, it)| &it.member_list);
         let is_at_url = |known: &String| Member { peer_url: known.clone(), nonce: None }.is_at(url);
+        // The old address is free if nobody responds there, or this process, or one with an empty
+        // log.
         original.is_none_or(|it| it.life == self.core.settings.seed || it.last.is_none())
             && member_list.urls.get(&id).is_some_and(is_at_url)
     }

@@ -239,6 +239,9 @@ impl Fence {
     pub(crate) async fn reach_floor(self: Arc<Self>) {
         let mut asks_at = Instant::now() + FLOOR_INTERVAL;
         while let Condition::CatchingUp { doubt, floor } = self.trust.condition() {
+            // A torn store needs the floor only in its log. A new store must also apply it: the
+            // floor is its admission, and until then its state lacks its nonce (see
+            // `publish_itself`).
             let reached = match doubt {
                 DistrustReason::Torn => lock(&self.core.log).last,
                 _ => self.core.state.summary().applied.last,

@@ -54,6 +54,7 @@ impl Readmission {
                 self.scrub_status.request_scrub(from);
                 RepairReply::Applied(true)
             }
+            // Forward only a call from the repaired member itself. Any other is already forwarded.
             RepairCall::Confirm(id) | RepairCall::Admit { id, .. }
                 if self.core.takes_part() && id == from && !self.counts_old_vote() =>
             {
@@ -99,6 +100,7 @@ impl Readmission {
     async fn lead_repair(&self, call: RepairCall, deadline: Instant) -> Result<Served, NotLeader> {
         let failed = |why: String| Ok(Err(RequestError::Failed(why)));
         let counts_old_vote = self.counts_old_vote();
+        // Apply all committed entries first, so that the members and nonces below are current.
         if !counts_old_vote {
             self.core.state.applied(self.reads.confirm_leadership().await?.index).await;
         }
@@ -156,6 +158,8 @@ impl Readmission {
                 .and_then(|(_, identity)| identity);
             there.filter(|identity| identity.nonce == claimed).ok_or(Denial::NotAtItsUrl)?;
         }
+        // `give_turn` requires that the member needs a repair, and unless its store is only torn,
+        // that no other repair comes first and a scrub has verified this store (`permits.rs`).
         let given = self.scrub_status.give_turn(id, claimed.is_some(), &member_list, &reports);
         if given == Err(Denial::SourceDamaged) {
             self.departure.hand_over_to_intact(&member_list, &reports).await;

@@ -67,7 +67,10 @@ pub fn resumption(
     let fullest = all.iter().max_by_key(|it| it.last).unwrap_or(&own);
     let kept_floor = all.iter().filter(|it| is_kept(it)).map(|it| it.last).max().flatten();
     let any = |doubt| all.iter().any(|it| it.doubt == Some(doubt));
-    // The entries lost from a torn tail may survive only in a stale or corrupt store.
+    // A quorum of intact stores has lost nothing. A quorum that needs torn stores may have lost
+    // entries that survive only in a stale or corrupt store. So it counts only if no other log is
+    // more complete than the best kept one, and no store is corrupt, as such a store cannot report
+    // its log.
     let has_quorum = member_list.is_quorum(|id| reports[id].doubt.is_none())
         || (member_list.is_quorum(|id| is_kept(&reports[id]))
             && kept_floor == fullest.last
@@ -78,6 +81,7 @@ pub fn resumption(
     } else if all.iter().any(|it| it.resumed_with.contains(&own.life)) {
         return Ok(from_copies);
     } else if has_quorum {
+        // This store is stale, and the others need no copy. Their leader will have it replaced.
         "the other members have no leader yet"
     } else if any(DistrustReason::Emptied) || any(DistrustReason::Damaged) {
         "no majority of the members is intact"
@@ -91,14 +95,16 @@ pub fn resumption(
     Err(why.into())
 }
 
-/// Whether a stale member, whose generation has this `count`, may lose entries by resuming.
+/// Whether a stale member, whose generation has this `count`, may lose entries by resuming. It may
+/// unless the most complete log holds the member's last entry, and therefore all earlier ones.
 ///
 /// If a copy has run in the member's place, the cluster may have continued without the member's
 /// last entries. In that case, entries that the most complete log lacks are not presumed purged.
 pub fn would_overwrite(me: ReplicaId, count: u64, reports: &Reports) -> bool {
     let own = &reports[&me];
     let fullest = reports.values().max_by_key(|it| it.last).unwrap_or(own);
-    // Only a repair skips this many generations, so another store has run as this member.
+    // Only a repair skips this many generations, so another store has run as this member. Half of
+    // the skip is enough, because the repair may have started from a lower count than `count`.
     let is_replaced = reports.values().any(|it| it.known_count >= count + SKIPPED_GENERATIONS / 2);
     let is_held = |last: Position| {
         let has_term = fullest.term_ends.iter().any(|end| end.0 == last.0);

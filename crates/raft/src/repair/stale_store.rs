@@ -205,9 +205,10 @@ impl Announcer {
                 Ok(Reply::Announced { known, members: newest }) => {
                     self.discovery.hear(newest);
                     let of_this = known.get(&me).copied().unwrap_or_default();
-                    // A peer that has not recorded this generation may know a generation that this
-                    // store never had. That proves this store stale, unless the peer's own history
-                    // may have forked. `is_let_in_anyway` is true only in tests of deliberate bugs.
+                    // A generation `continues` another if it is the same or has a higher count. If
+                    // ours does not continue the peer's record, this store is stale, unless the
+                    // peer may not refute it (see `note_announced`). `is_let_in_anyway` is true
+                    // only in tests of deliberate bugs.
                     if of_this == own || self.core.is_let_in_anyway() {
                         noted.insert(id, own);
                     } else if !self.generation().continues(of_this) {
@@ -240,9 +241,11 @@ impl Announcer {
         from: ReplicaId,
         Announcement { generation, members }: Announcement,
     ) -> Result<Reply, String> {
-        // The sender may look stale only because this replica's history has forked. In that case,
-        // fail the call instead of declaring the sender stale. The comparison of histories has a
-        // short timeout, since the sender will not wait long.
+        // The sender looks stale if its generation does not continue the recorded one. But this
+        // replica may not refute it if their applied entries conflict and this log has not changed
+        // since the start (`has_served`): this store may be a fork that knows abandoned
+        // generations. Then fail the call. The comparison has a short timeout, since the sender
+        // will not wait long.
         if !generation.continues(self.core.generations().of(from))
             && !Box::pin(self.reporter.report(from)).await.has_served
             && let Some((own, other)) =

@@ -75,6 +75,9 @@ impl Replica {
             let write = async |batch: CommandBatch<(usize, bool, Option<WriteId>)>| {
                 let ids = batch.tags.iter().map(|(.., id)| *id).collect();
                 let deadline = Instant::now() + batch.timeout;
+                // openraft rejects writes while a distant leader's lease has lapsed, so wait for
+                // it. A batch with a TTL expiry also needs a quorum that can call this leader,
+                // which could otherwise have missed a refresh.
                 self.appender.await_lease(deadline).await;
                 let written = match self.expiry_guard.may_append_forwarded(&batch.commands).await {
                     true => self.appender.write_all(batch.commands, ids, deadline).await,

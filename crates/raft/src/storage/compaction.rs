@@ -153,12 +153,15 @@ impl Retention {
         // The position of the furthest-behind member that should still get entries, not a snapshot.
         let needed = positions.into_iter().filter(can_catch_up).min().unwrap_or(Some(newest));
         if self.is_trimmed() {
+            // Purge down to `REST_BYTES`, but take no further entry that such a member lacks.
             upto = upto.max(last_beyond(REST_BYTES).min(needed));
         }
         let has_space = || self.state.disk().log().free_bytes() > AMPLE_BYTES + state_bytes / 4;
         if needed < upto && state_bytes > self.keep_bytes.max(REST_BYTES) && has_space() {
+            // A large state is costly to send, so keep all the entries that this member lacks.
             upto = needed;
         }
+        // Keep the entries after each snapshot in transit, unless a newer one would be cheaper.
         let sent: Vec<u64> = lock(&self.sent).values().copied().collect();
         let needed = sent.into_iter().filter(|index| !self.is_snapshot_better(Some(*index)));
         Some(needed.fold(upto?, u64::min)).filter(|upto| purged < Some(*upto))

@@ -65,6 +65,8 @@ impl Incoming {
     pub(crate) async fn take(&self, chunk: SnapshotChunk) -> io::Result<Received> {
         if !chunk.data.is_empty() {
             let mut progress = self.progress.subscribe();
+            // Wait for the earlier bytes only while this snapshot, judging by its length, is the
+            // current one. Otherwise `take` starts it, or asks for its first chunk.
             let has_turn =
                 |(taken, total): &(u64, u64)| chunk.offset <= *taken || *total != chunk.total_bytes;
             // Ignore a timeout: the response then tells the leader which chunk is missing.

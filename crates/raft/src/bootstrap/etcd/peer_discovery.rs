@@ -100,6 +100,9 @@ impl PeerDiscovery {
         let peers = Peers { evidence: &self.evidence, listened, responses };
         let flags = Flags { is_alone: me.origin.members.len() == 1, ..flags };
         let lost = || "it was a member of a running cluster, but its data is gone".into();
+        // If peers know this member by another store, `choose` returns `Rejoin` with self-repair,
+        // and otherwise `Exit` if they are a majority of the responders. Fewer such peers, or a
+        // sign, make it `Wait`.
         let start = if is_empty { choose(flags, peers) } else { Start::Bootstrap };
         let foreign = self.foreign.iter().next().filter(|_| self.own.is_none()).map(|(url, cluster)| {
             if self.name_match == Some(*cluster) && !self.is_bootstrapping {
@@ -166,7 +169,8 @@ impl PeerDiscovery {
     }
 
     /// Returns the URLs of an existing cluster that `me` must persist, so that they still stop it
-    /// from bootstrapping after a restart.
+    /// from bootstrapping after a restart. A member that replaces its cluster ignores signs, except
+    /// that with `--await-restore` and self-repair they make it wait for all voters (`needs`).
     pub fn urls_to_remember(&self, me: &Candidate, flags: Flags) -> Vec<HttpUrl> {
         let is_blocked = !flags.replaces_cluster || self.awaits_restore && flags.self_repair;
         if me.origin.data.is_none() && is_blocked { self.member_urls() } else { Vec::new() }
@@ -180,6 +184,9 @@ impl PeerDiscovery {
     }
 
     /// Returns the responder's cluster if it is foreign: only this member's URL matches the flags.
+    /// A cluster that also has this member's name (`Uncertain`) counts as foreign until the member
+    /// `is_deserted`: its listed peers have been unreachable for `PEERS_TIMEOUT`, and none of them
+    /// has been seen to begin a new cluster.
     fn judge(
         &mut self,
         url: &HttpUrl,
@@ -215,6 +222,7 @@ impl PeerDiscovery {
         self.tried.insert(url.clone());
         let Some(status) = status else { return drop(self.heard.remove(url)) };
         if let Some(cluster) = self.judge(url, &status, listened) {
+            // A foreign cluster is not evidence, so `Empty` clears the signs that it has left.
             let callers = self.callers.extract_if(.., |_, of| *of == cluster).map(|(peer, _)| peer);
             for peer in callers.chain([Peer::At(url.clone())]) {
                 self.evidence.observe(peer, Observation::Empty);

@@ -94,7 +94,8 @@ impl Voter {
     fn is_slower_than(&self, other: &Voter, fraction: u32) -> bool {
         let Some((own, others)) = self.append_time.zip(other.append_time) else { return false };
         let own = own.saturating_sub(self.distance);
-        // A disk that is faster than the network delays nobody.
+        // The factor compares the two disks alone. The margin is added to the other's disk and
+        // network time, because a disk that is faster than the network delays nobody.
         own > others.saturating_sub(other.distance) * SLOW_FACTOR / fraction
             && own > others + SLOW_MARGIN / fraction
     }
@@ -122,6 +123,9 @@ impl Voters<'_> {
     }
 
     /// The best follower to lead next. It may be lagging, slow or badly connected, if all are.
+    /// `rank` lists the criteria by importance. Priority 0 means unwilling to lead, so it ranks
+    /// below a slow disk, whereas other priorities only decide among equally fit voters. A lagging
+    /// voter counts as priority 0.
     pub(crate) fn successor(&self) -> Option<&Voter> {
         let rank = |it: &&Voter| {
             let priority = if it.is_caught_up { it.priority } else { 0 };

@@ -116,6 +116,8 @@ impl Placement {
         let append_time = self.thrifty.append_time(Instant::now(), to, self.consensus.term());
         let usual = self.quorum.reachability.distance(to).max(append_time.unwrap_or_default());
         let longest = self.election_timeout + self.quorum_round_trip();
+        // `round` is the time that `to` gets to fetch the entries that it lacks: twice its usual
+        // latency, but bounded, because writes are paused during the last round.
         let round = (2 * usual).clamp(self.election_timeout / 2, longest);
         let has_moved = self.handover.run(to, round, deadline).await;
         if !has_moved {
@@ -300,6 +302,7 @@ impl Placement {
             Voter {
                 id,
                 priority,
+                // A follower that cannot report must not look better connected than this leader.
                 unreached: if can_report(id) { unreached } else { unreached.max(own_unreached) },
                 append_time: self.thrifty.append_time(now, id, metrics.current_term),
                 distance: reachability.distance(id),
@@ -344,6 +347,7 @@ fn peer_count(membership: &Membership) -> u32 {
 }
 
 /// Whether a follower that cannot reach `unreached` voters may need `leader` to form a majority.
+/// It does if the followers that remain, itself included, are at most half of a set of voters.
 fn needs_leader(membership: &Membership, leader: ReplicaId, unreached: u32) -> bool {
     membership.get_joint_config().iter().any(|voters| {
         let followers = voters.iter().filter(|id| **id != leader).count();

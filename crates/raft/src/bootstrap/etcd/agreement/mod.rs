@@ -121,6 +121,8 @@ impl Candidate {
         if !has_data(self) && (is_converting || peers.iter().any(|it| has_data(it))) {
             return Step::Wait("this member is empty, and waits for those with etcd's data".into());
         }
+        // Run Paxos only among compatible candidates. Empty members never count towards the quorum
+        // of members with data, because they cannot vouch for etcd's writes (rule 1).
         peers.retain(|it| it.id != self.id && has_data(it) == has_data(self));
         peers.retain(|it| self.difference(it).is_none());
         peers.push(self);
@@ -201,6 +203,8 @@ impl Candidate {
     }
 
     /// Whether this member can enter the charter's cluster without losing an acknowledged write.
+    /// The charter must list the member, and not with another store. If the member has data, the
+    /// charter's data must have the same history, and reach the member's commit index.
     fn fits(&self, bootstrap_record: &BootstrapRecord) -> bool {
         let is_included = |own: &Data| {
             bootstrap_record.origin.data.as_ref().is_some_and(|data| {
@@ -214,6 +218,7 @@ impl Candidate {
 
     /// Why two candidates cannot share a cluster, if so. An empty member can join any data.
     pub fn difference(&self, other: &Candidate) -> Option<&'static str> {
+        // A charter that one of them has accepted may be chosen, so the other must fit it too.
         let excludes = |one: &Candidate, other: &Candidate| {
             one.accepted.as_ref().is_some_and(|(_, bootstrap_record)| !other.fits(bootstrap_record))
         };
@@ -238,6 +243,7 @@ impl Candidate {
             }
         }
         let why = reasons.join("; ");
+        // `possible` has the voters without a lasting objection. Exit if they are not a quorum.
         let is_hopeless = possible != self.origin.all_voters() && !self.origin.is_quorum(&possible);
         match is_hopeless {
             true => Some(Step::Exit(why)),
@@ -293,6 +299,8 @@ impl Candidate {
         let mut voters = peers.to_vec();
         let all = self.origin.all_voters();
         voters.retain(|it| all.contains(&it.id) && it.origin.position() <= self.origin.position());
+        // A quorum is always needed. Unless a majority suffices, a ballot starts only with all
+        // voters, and a proposal needs the promises of all that are present (`expected`).
         let is_enough = |some: &[&Candidate], expected: usize| {
             let ids = BTreeSet::from_iter(some.iter().map(|it| it.id));
             self.origin.is_quorum(&ids)

@@ -202,6 +202,8 @@ pub fn undo(facts: &Facts, has_served: bool) -> Undo {
     let has_identity = !matches!((&facts.identity, &facts.converted), (Ok(None), Ok(None)));
     let is_bound = facts.is_guarded || facts.is_half_guarded;
     // If the record holds a chosen charter, other initial members may already be serving under it.
+    // An unreadable file counts as such evidence too. So does a guard without a store, because
+    // nothing then shows that the missing store has never served.
     let may_be_founded =
         !matches!(facts.record, Ok(None | Some(Record { bootstrap_record: None, .. })));
     if has_served
@@ -280,6 +282,7 @@ pub fn plan(facts: &Facts, flags: &Flags, responses: &Responses) -> Result<Vec<A
     };
     let bootstrap = |source: Source| {
         let record = facts.record.clone().ok().flatten();
+        // `--force-new-cluster` applies only to a member that has data to continue from.
         let is_alone = flags.forces_new_cluster
             && source != Source::Flags
             && (facts.has_etcd_files || facts.has_store_directory);
@@ -320,6 +323,8 @@ pub fn plan(facts: &Facts, flags: &Flags, responses: &Responses) -> Result<Vec<A
             Some(bootstrap_record) => {
                 let Candidate { id, origin, .. } = &record.candidate;
                 let is_initial = bootstrap_record.founders.contains_key(id);
+                // Founders must start equal, so a founder keeps its store only if that has exactly
+                // the charter's state. A member that is not a founder joins with a new store.
                 let keeps_state = is_initial && origin.has_state_of(&bootstrap_record.origin);
                 if keeps_state && origin.data.is_some() && !facts.has_store {
                     return Err(Error::ConvertedStoreGone);
@@ -349,6 +354,7 @@ pub fn plan(facts: &Facts, flags: &Flags, responses: &Responses) -> Result<Vec<A
 }
 
 /// Fails unless a member without data may start with these flags. Returns whether it joins.
+/// A guard without this server's directory shows that data is missing, so it rules out a bootstrap.
 pub fn check_empty(facts: &Facts, flags: &Flags) -> Result<bool, Error> {
     match flags.joins.clone().map_err(Error::Other)? {
         false if (facts.is_guarded || facts.is_half_guarded) && !facts.has_own_directory => {
