@@ -45,11 +45,16 @@ impl RequestLimits {
     /// Rejects a transaction that is too long or has a malformed item. Returns the total number of
     /// its operations and comparisons.
     pub fn check_lists(self, txn: &impl TxnLists) -> Result<usize, Error> {
+        // `ops` bounds each list but not the total, which nesting multiplies. The total may be 32
+        // times `max_scans` (4,096 by default), up to the three lists of the largest flat
+        // transaction.
         let max_total = (MAX_TXN_DEPTH * self.max_scans()).min(3 * Self::HIGHEST.ops);
         let total = check_nested(txn, self.ops, 1)?;
         (total <= max_total).ok_or(Error::TooManyNestedOps).map(|()| total)
     }
 
+    /// The limit on a transaction's range scans, which the free function `max_scans` counts.
+    /// Raising `ops` raises it, but it never falls below the default.
     fn max_scans(self) -> usize {
         self.ops.max(Self::DEFAULT.ops)
     }

@@ -138,14 +138,17 @@ impl<'a, R: Rows> Batch<'a, R> {
     }
 
     /// Adds a watch event, or drops all events if they have become too large. The `bool` tells
-    /// `event` whether to include `prev_kv`. If reading `prev_kv` would wait for the disk, the
-    /// event goes without it, and watchers that need it read the history.
+    /// `event` whether to include `prev_kv`. If reading `prev_kv` would wait for the disk, this
+    /// event and the batch's later ones go without it, and watchers that need it read the history.
     fn emit(
         &mut self,
         event: impl Fn(&mut Query, bool) -> Result<Event, Error>,
     ) -> Result<(), Error> {
+        // The events are put back only at the end, so an early return drops them all.
         let Some(mut events) = self.changes.events.take() else { return Ok(()) };
         let (mut query, mut found) = (self.query(MAX_EVENT_BYTES - self.event_bytes), None);
+        // Try with `prev_kv` first. `without_waiting` returns false if that needed the disk, and
+        // then `found` is discarded and the event is built again without it.
         let has_previous = self.changes.has_previous
             && self.rows.committed.without_waiting(&mut || found = Some(event(&mut query, true)));
         match found.filter(|_| has_previous).unwrap_or_else(|| event(&mut query, false)) {

@@ -82,6 +82,7 @@ impl Proposal {
     pub fn tagged(self, tag: u64) -> Result<Self, Error> {
         let encoded = [&[TAG_KEY][..], &tag.to_le_bytes(), &self.encoded].concat().into();
         let tagged = Proposal { encoded, ..self };
+        // Validate again, because the tag counts toward the default size limit.
         tagged.command().map(|_| tagged)
     }
 
@@ -137,7 +138,8 @@ impl Proposal {
         self.encoded.starts_with(&FLOOR_KEY)
     }
 
-    /// Whether the command renews a lease ([`Command::Renew`]).
+    /// Whether the command renews a lease ([`Command::Renew`]). Nothing may follow the lease's ID,
+    /// because a later field of the `oneof` would replace the command when it is decoded.
     pub fn is_renewal(&self) -> bool {
         let Some(mut id) = self.split().1.strip_prefix(&[RENEW_KEY]) else { return false };
         prost::encoding::decode_varint(&mut id).is_ok() && id.is_empty()
@@ -154,6 +156,9 @@ impl Proposal {
     }
 
     /// Whether the proposal adds data, and the quota that it needs. Auth changes need no quota.
+    ///
+    /// A signed proposal reports no quota either, since `needs_access_control` is true for it. So
+    /// the node that receives a request must check the quota before it calls `signed`.
     pub fn cost(&self) -> Cost {
         match self.may_grow {
             true if self.needs_access_control() => Cost::of(Effect::Adds),

@@ -106,6 +106,8 @@ impl<R: Rows> Batch<'_, R> {
         };
         self.check_alarms(command, may_grow)?;
         let Controls { auth, alarms, .. } = &self.machine.controls;
+        // The principal has epoch 0, so `rights` only looks the user up. `current_rights` also
+        // rejects a request that was authenticated before the latest change of users or roles.
         let rights = || auth.rights(&Principal { name: user.clone(), ..Principal::default() });
         let current_rights = || {
             // In older etcd releases, a NOSPACE alarm skips the check of the auth revision.
@@ -120,6 +122,8 @@ impl<R: Rows> Batch<'_, R> {
             Command::Txn(txn) => check_outermost(current_rights()?, txn)?,
             Command::DeleteRange(delete) => current_rights()?.check_delete(delete)?,
             Command::Put(put) => current_rights()?.check_put(put, &mut leases)?,
+            // Root may revoke any lease, and anyone may revoke a lease without keys. Otherwise the
+            // user needs current rights, with write access to all of the lease's keys.
             Command::Revoke(_) if rights().is_ok_and(|it| it.is_root()) => {}
             Command::Revoke(id) if self.machine.index.attached(*id).next().is_some() => {
                 leases.push(*id)

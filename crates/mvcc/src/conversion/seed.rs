@@ -80,6 +80,8 @@ impl Seed {
             (Position { revision, sub }, self.meta.compacted, xxh3_128(&key));
         let previous = self.live.remove(&name);
         let (previous_version, previous_digest) = previous.unwrap_or_default();
+        // A deletion must follow a live version, and a put must have the next version number. This
+        // is required only after the compacted revision, where etcd has removed nothing.
         let continues =
             if version == 0 { previous.is_some() } else { version == previous_version + 1 };
         let invalid = |what: &str| {
@@ -103,7 +105,9 @@ impl Seed {
             0 => Change::Delete { key: &key, end: &[], lease: None }.write(position, Bytes::new()),
             _ => Change::Put { key: &key, attributes }.write(position, value),
         };
-        // In compacted history, only the versions that compaction keeps count toward the digest.
+        // Members may have removed different amounts of compacted history, and must still agree. So
+        // up to the compacted revision, only each key's final live version counts: a deletion adds
+        // nothing, and every change subtracts the version that it replaces.
         let digest = if version > 0 || revision > compacted { digest_of(&row) } else { 0 };
         let obsolete = if revision <= compacted { previous_digest } else { 0 };
         self.digest = self.digest.wrapping_add(digest).wrapping_sub(obsolete);

@@ -84,6 +84,8 @@ impl Counts {
         self.changes.shrink_to_fit();
         let has_changed = |it: &Counts| it.changes.back().map_or(it.forgotten, |it| it.0) >= floor;
         self.children.retain(|child| child.live > 0 || has_changed(child));
+        // A dropped child's subrange passes to the child before it, or else to the new first child.
+        // Their counts stay right, because that subrange has had no live key since `floor`.
         if let Some(child) = self.children.first_mut() {
             child.first.clone_from(&self.first);
         }
@@ -135,12 +137,18 @@ impl Counts {
     }
 
     /// The number of live keys just before `position`; `None` if the log does not reach that far.
+    /// The first change at or after `position` has logged that number. Without one, it is `live`.
     fn live_before(&self, position: Position) -> Option<usize> {
         let seen = self.changes.partition_point(|(at, _)| *at < position);
         (self.forgotten < position).then(|| self.changes.get(seen).map_or(self.live, |it| it.1))
     }
 
-    /// Adds the keys of `span` within this node's subrange, which ends at `end`, to the tally.
+    /// Adds the keys of `span` within this node's subrange, which ends at `end`, to the tally. An
+    /// end of `None` is unbounded.
+    ///
+    /// The node's own count serves only if `span` covers the whole subrange, and the log reaches
+    /// back to `before`. Otherwise an inner node asks the children that overlap `span`. A leaf
+    /// lists its overlap as uncounted, merged with the previous entry if the two are adjacent.
     fn add_to(&self, tally: &mut Tally, end: Option<&[u8]>, span: Span, before: Position) {
         work::count(1);
         let span_end = Some(span.end).filter(|end| *end != Span::ALL.end);

@@ -50,6 +50,8 @@ struct QuorumClock {
 }
 
 impl QuorumClock {
+    /// The time without outages. It stops `max_gap` after the last confirmation, because an outage
+    /// cannot be recognized any earlier.
     fn read(&self, now: Duration) -> Duration {
         let end = self.max_gap.map_or(now, |gap| now.min(self.confirmed + gap));
         end.saturating_sub(self.skipped)
@@ -59,7 +61,9 @@ impl QuorumClock {
         if at <= self.confirmed {
             return;
         }
-        // Skips the entire outage, including the first `max_gap`, which `read` had counted.
+        // Skip the entire outage, including the first `max_gap`, which `read` had counted, so the
+        // clock may go back by that much. Test `now` and not `at`: if `read` has already stopped, a
+        // late confirmation would otherwise make it jump forward.
         if self.max_gap.is_some_and(|gap| now > self.confirmed + gap) {
             self.skipped += at - self.confirmed;
         }
@@ -124,7 +128,9 @@ impl Lessor {
         }
     }
 
-    /// The time that a stored lease has left.
+    /// The time that a stored lease has left. A new stamp starts from the stored time. Under the
+    /// same stamp, the lower of the stored time and the running countdown wins, so a checkpoint
+    /// that is applied late does not extend the lease.
     pub fn remaining(&self, lease: &Lease, now: Duration) -> Duration {
         let now = self.clock.read(now);
         let ignores_stamps = is_planted!(RenewalKeepsDeadline);
@@ -150,6 +156,7 @@ impl Lessor {
             CountDown { id, stamp, remaining_ms }
         };
         let checkpoints = self.timers.to_checkpoint(cutoff).take(MAX_PER_ROUND);
+        // A checkpoint with no time left would revoke the lease, even during the grace period.
         let checkpoints = checkpoints.filter(|timer| timer.deadline > now);
         self.timers.expired(cutoff).chain(checkpoints).take(MAX_PER_ROUND).map(count_down).collect()
     }

@@ -75,7 +75,9 @@ impl Status {
     /// to keep. Revisions that `Command::Floor` skipped were never used, so the target is lowered
     /// by their number. While the kept range includes such a gap, more may be kept than requested.
     pub fn discount_skipped(&self, revision: i64) -> i64 {
-        // Until the next write, the current revision has not jumped over the latest gap.
+        // The latest gap ends at `floor`, so a target above it has no gap in the kept range. Until
+        // the next write, the current revision has not jumped over that gap, so its `pending`
+        // revisions were never counted as kept.
         let pending = (self.floor - self.revision).max(0);
         match revision <= self.floor {
             true => revision - (self.skipped - pending),
@@ -169,6 +171,8 @@ impl Machine {
         for lease in leases(rows) {
             index.write().leases.insert(lease?);
         }
+        // The index's `floor` is the oldest revision that is sure to be complete. It is unrelated
+        // to `Meta::floor`.
         index.write().floor = meta.compacted;
         index.write().times = Times::load(rows)?;
         let mut reclaims_from = Position::after(meta.revision);
@@ -237,6 +241,7 @@ impl Machine {
         rows: &dyn Rows,
         has_memory: bool,
     ) -> Result<Option<Vec<RowWrite>>, Error> {
+        // Reclaim only up to the oldest compacted revision that a `ReadView` still pins.
         self.pins.retain(|pin| Arc::strong_count(pin) > 1);
         let horizon = self.pins.front().map_or(self.meta.compacted, |pin| **pin);
         if horizon <= self.reclaimed {
@@ -248,6 +253,8 @@ impl Machine {
         let writes = pass.step(&self.index, rows)?;
         if let Some(pass) = self.pass.take_if(|pass| pass.is_done()) {
             self.reclaimed = pass.revision;
+            // The next pass must revisit this revision: its deletions stay for watchers, and so
+            // does the last put of each key that they deleted.
             self.reclaims_from = self.reclaims_from.max(Position::start_of(pass.revision));
         }
         Ok(Some(writes))

@@ -127,19 +127,31 @@ impl Step {
         Ok(Some(from))
     }
 
-    /// Removes a key's obsolete versions until the step is full. Returns whether none is left.
+    /// Removes a key's obsolete versions, oldest first. Returns false if the step filled up first.
+    ///
+    /// Clients can still read the state at `revision`, and watch its changes. So every version from
+    /// `revision` on stays, and the fate of an older version depends on the key's next change:
+    ///
+    /// | older version | next change | action |
+    /// |---|---|---|
+    /// | put | none, or after `revision` | keep it, as it is the key's value at `revision` |
+    /// | put | a deletion exactly at `revision` | keep it, but strip its value |
+    /// | put | any other | remove it |
+    /// | tombstone | any, or none | remove it |
+    ///
+    /// The stripped put stays because a deletion's row holds only a range. After a restart, the
+    /// puts before it determine which keys it deleted, and so which events watchers get.
     fn prune(&mut self, index: &mut Index, key: &[u8], revision: i64) -> bool {
         let drops_deletes = is_planted!(CompactionDropsDeletes);
         self.examined += 1;
         let Some(latest) = index.versions(key).map(|it| it.latest) else { return true };
         loop {
-            // A put is obsolete if the key changed again at or before `revision`. A tombstone is
-            // obsolete if it is older than `revision`.
             let (mut oldest, successor) = index.older.up_to(latest).oldest();
             let successor = successor.filter(|it| it.position.revision <= revision);
+            // Without the planted bug, `horizon` is `revision`.
             let horizon = revision + i64::from(drops_deletes && !oldest.is_live());
-            // Watchers can still read a deletion at the compacted revision. The deletion's row does
-            // not list the deleted keys, so keep each key's last put, without its value.
+            // `keeps_key` is the table's second case. Such a put needs no rewrite if its value is
+            // already empty, or if this step leaves values to a later pass.
             let keeps_key = !drops_deletes
                 && successor.is_some_and(|it| !it.is_live() && it.position.revision == revision);
             let stays_as_it_is = oldest.attributes.value_bytes == 0 || self.keeps_values;
@@ -163,6 +175,7 @@ impl Step {
                 }
             }
             index.remove_oldest(key, latest, oldest);
+            // Removing the latest version, a tombstone, removes the key from the index.
             if oldest.position == latest.version.position {
                 break;
             }

@@ -127,7 +127,8 @@ struct Replay<'a> {
 }
 
 impl Replay<'_> {
-    /// An operation's response header. Its revision rises once the command has changed a key.
+    /// An operation's response header. It has the base revision until the command's first change
+    /// (while `sub` is 0), and the new revision from then on.
     fn header(&self) -> Option<ResponseHeader> {
         header(self.next.revision - i64::from(self.next.sub == 0))
     }
@@ -178,8 +179,9 @@ impl Replay<'_> {
             return Err(Error::new(Code::Unavailable, "this member has fallen behind"));
         }
         let result = read(&mut self.query);
-        // `floor` is the revision up to which compaction may have removed versions. It is checked
-        // afterwards, because it may rise during the read.
+        // This read needs the state at revision `before.revision - 1`, and compaction may have
+        // removed the versions that revisions below `floor` need. Check afterwards, because `floor`
+        // may rise during the read.
         if before.revision <= self.query.index.read().floor {
             return Err(Error::Compacted);
         }

@@ -131,6 +131,8 @@ impl Hub {
         };
         let Hub { shared, streams } = self;
         let max_bytes = shared.groups.retention_bytes(shared.limits.recent_bytes);
+        // The callback gets each idle watcher that selects the event. Such a watcher has had all
+        // earlier events, so its `next` revision jumps to this one, unless it asked to start later.
         for event in events {
             shared.groups.append(event, |(stream, id)| {
                 streams.update(stream, |it| it.wake(id, |next| next.max(revision_of(event))));
@@ -144,6 +146,8 @@ impl Hub {
     /// Advances without events, as after a snapshot. Watchers read what they missed from the store.
     pub fn skip_to(&mut self, revision: i64, compacted: i64) {
         let Hub { shared, streams } = self;
+        // Idle watchers have had every event so far, so they continue at `missed` at the earliest.
+        // `restart` leaves the groups with no events up to `revision`, which forces the store read.
         let missed = shared.revision + 1;
         if revision >= missed {
             let rewinds = is_planted!(SnapshotRewindsWatchers);

@@ -91,6 +91,8 @@ fn cost(read_bytes: usize) -> usize {
 }
 
 impl Search<'_> {
+    /// Returns `Ok` once it has passed the oldest revision. `walk_index` can only begin a revision
+    /// at its start, so a partly read revision continues in `walk_rows` even for a small range.
     fn run(&mut self) -> Result<(), Stop> {
         if self.at.revision < self.first {
             Ok(())
@@ -105,8 +107,8 @@ impl Search<'_> {
         }
     }
 
-    /// Moves the cursor to `position`. Returns `Stop::Full` if the page is full or the work is
-    /// spent.
+    /// Moves the cursor to `position`, or stops there with `Stop::Full`. A page that has its
+    /// `page_keys` stops only between revisions, but spent work stops it anywhere.
     fn enter(&mut self, position: Position) -> Result<(), Stop> {
         if position.revision != self.at.revision && self.page_keys >= self.query.page_keys {
             self.at = RecentCursor::at(position.revision);
@@ -223,6 +225,7 @@ impl Search<'_> {
             }
             let count = window.len() as i64;
             self.add_window(window)?;
+            // A window that is cut here has only one revision, so continue after its last row.
             if let Some(last) = cut {
                 width = 1;
                 self.enter(Position { sub: last.sub + 1, ..last })?;
@@ -234,6 +237,7 @@ impl Search<'_> {
             }
             self.has_stepped = true;
             self.enter(Position::start_of(next))?;
+            // Assume the last window's rows per revision, but let the width at most double.
             let half = WINDOW_ROWS as i64 / 2;
             width = (width * half / count.max(1)).clamp(1, half.min(2 * width));
         }
@@ -249,7 +253,8 @@ impl Search<'_> {
         rows.into_iter().map(locate).collect()
     }
 
-    /// Bisects for the last revision before `empty` that may have a row.
+    /// Bisects for the last revision before `empty` that has a row; `first - 1` if there is none.
+    /// Throughout, no revision from `empty` up to the cursor has an unread row.
     fn before_gap(&mut self, mut empty: i64) -> Result<i64, Error> {
         let mut low = self.first - 1;
         while low + 1 < empty {
