@@ -120,7 +120,8 @@ impl<'a> SearchState<'a> {
         self.candidates[candidate].changes_nothing()
     }
 
-    /// Applies a candidate's command to `state` in the model.
+    /// Applies a candidate's command to `state` in the model. A change gets the next index or, if
+    /// indices are global and so have gaps, the index that its response showed.
     pub fn outcome_on(&self, state: &Record, candidate: usize) -> Outcome {
         let seen = match self.order {
             IndexOrder::PerKey => None,
@@ -130,6 +131,7 @@ impl<'a> SearchState<'a> {
     }
 
     /// Applies a command in the model. A change gets `index`, or the next index if that is higher.
+    /// So 0 selects the next index, and an observed index that has passed causes a mismatch.
     fn outcome_at(&self, state: &Record, candidate: usize, index: u64) -> Outcome {
         let index = index.max(state.modified_index + 1);
         apply(state, &self.candidates[candidate].operation.command, index)
@@ -203,8 +205,8 @@ impl<'a> SearchState<'a> {
             let outcomes = self.outcomes_of_unknown(candidate);
             moves.extend(outcomes.map(|outcome| Move { candidate, after: outcome.after }));
         }
-        // First try the writes whose value an open operation needs, as they are likelier to be
-        // next. If indices are compared or observed, try those writes last instead.
+        // This order affects only the speed. Writes whose value an open operation needs come first,
+        // or last if indices are compared or observed.
         moves.sort_by_key(|each| (self.needed_of(&each.after) > 0) == self.sees_indices);
         moves
     }
@@ -212,6 +214,8 @@ impl<'a> SearchState<'a> {
     /// Rule 3 of `lib.rs`: whether `next` would match its response and have the same effect without
     /// the preceding operation of unknown outcome. `earlier` is the record before that one.
     pub fn is_in_vain_since(&self, earlier: &Record, next: &Move) -> bool {
+        // Global indices have gaps, so `next` could have had the same index without that operation.
+        // An index per key must directly follow the index of `earlier`.
         let index = match self.order {
             IndexOrder::PerKey => 0,
             IndexOrder::Global => next.after.modified_index,
@@ -254,13 +258,15 @@ impl<'a> SearchState<'a> {
     /// Rule 4: whether an open operation can no longer find what it observed, after the record
     /// has changed from `earlier`.
     pub fn is_dead_end_after(&self, earlier: &Record) -> bool {
+        // Indices only rise, so the open operation that observed the lowest one is at risk first.
         if let Some(first) = self.by_index.iter().next() {
             let index = self.candidates[first].before_index.expect("it is in the list");
             if index < self.state.modified_index {
                 return true;
             }
-            // If the record that `first` observed has the current index, it must equal the current
-            // record. If its created index is already reached, the created indices must be equal.
+            // Every later change gets a higher index. So a record that `first` observed at the
+            // current index must be the current record. Likewise, a creation that it observed at or
+            // below the current index must be the current record's creation.
             let observation = self.candidates[first].observation.expect("it is open");
             let before = &observation.before;
             let is_recreated = before.created_index.is_some_and(|created| {
@@ -271,6 +277,8 @@ impl<'a> SearchState<'a> {
                 return true;
             }
         }
+        // It is also a dead end if an open operation needs the value that was just overwritten, and
+        // no remaining operation can write that value again.
         let Some(&value) = self.values.get(&earlier.value) else { return false };
         let is_gone = earlier.value != self.state.value
             && self.makers[value] == 0
