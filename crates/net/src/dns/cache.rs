@@ -77,7 +77,8 @@ impl Table {
         name
     }
 
-    /// Starts a lookup if one is due and a thread is free.
+    /// Starts a lookup if one is due and a thread is free. A name with a lookup in flight has the
+    /// lower limit, so that overlapping lookups of slow names cannot take every thread.
     fn refresh(&mut self, host: &str, now: Instant) -> &Name {
         let threads = self.threads;
         let name = self.name(host, now);
@@ -193,6 +194,8 @@ pub async fn resolves_to(hosts: &[&str], address: IpAddr) -> bool {
             table.refresh(host, now);
             return Ok(true);
         }
+        // A host is ruled out once it has a fresh result without the address, and it stays out even
+        // when that result ages. A lookup that is still due here is waiting for a thread.
         undecided.retain(|host| {
             let name = table.refresh(host, now);
             name.newest_lookup().is_some() || name.is_lookup_due(now)

@@ -1,8 +1,8 @@
 //! Tells a slow transfer from a stalled one, so that a request times out only if it has stalled.
 //!
 //! A successful write proves nothing, because the kernel buffers megabytes. So the kernel is asked
-//! how much the other host has acknowledged. That happens only when a deadline is reached, so fast
-//! requests pay nothing. If the kernel has no statistics, only bytes read count as progress.
+//! how much the other host has acknowledged. That happens only when a timer fires, so fast requests
+//! pay nothing. If the kernel has no statistics, only bytes read count as progress.
 //!
 //! HTTP clients wrap each connection in a `WatchedSocket`. They then wait with `unless_stalled` or,
 //! as the links between nodes do, `attach` a `Progress` to the socket and query it themselves.
@@ -58,7 +58,10 @@ impl Progress {
     }
 
     /// The time from which the request counts as stalled: when bytes last moved, plus the time that
-    /// TCP may need to retransmit. `None` if nothing is known.
+    /// TCP may need to retransmit, so it can be in the future. `None` if nothing is known.
+    ///
+    /// Only a higher byte count moves this time, because the kernel's `idle` time also restarts at
+    /// an acknowledgement that covers no new bytes.
     pub fn silent_from(&self) -> Option<Instant> {
         let socket = self.0.socket.borrow().upgrade();
         if let Some(activity) = socket.and_then(|socket| socket.borrow().activity())
@@ -71,8 +74,10 @@ impl Progress {
         self.0.known.get().1
     }
 
-    /// Whether a large request or response is on the wire and advancing. It is false while the
-    /// other process is merely slow to respond, or is not reading.
+    /// Whether a large transfer is advancing, and so deserves more time. This is `is_in_transit`
+    /// with two more conditions: the request and its response have reached `LARGE_BYTES`, and the
+    /// other host has recently acknowledged or sent something. It is false while the other process
+    /// is merely slow to respond, or is not reading.
     pub fn is_transferring(&self) -> bool {
         let Some(socket) = self.0.socket.borrow().upgrade() else { return false };
         let socket = socket.borrow();
@@ -82,7 +87,9 @@ impl Progress {
             })
     }
 
-    /// Whether sent bytes are known to be unacknowledged, or the response has begun.
+    /// Whether sent bytes are known to be unacknowledged, or the response has begun. It is false
+    /// between the two, while the request waits for the other process to respond. Unlike
+    /// `is_transferring`, it is also true for a small or stalled transfer.
     pub fn is_in_transit(&self) -> bool {
         let socket = self.0.socket.borrow().upgrade();
         socket.and_then(|socket| socket.borrow().activity()).is_some_and(|it| it.is_in_transit)

@@ -108,6 +108,9 @@ impl ServerCertVerifier for Shared {
             return Err(CertificateError::NotValidForNameContext { expected, presented }.into());
         }
         self.policy.check_names(leaf)?;
+        // The same CA signs users' certificates, so a user could pose as a server. `may_serve`
+        // excludes them by their usages and names. A process that knows no nodes or users, such as
+        // a command-line tool, skips this check.
         let names = self.names();
         match names.is_empty() || names.may_serve(leaf) {
             true => Ok(ServerCertVerified::assertion()),

@@ -60,7 +60,8 @@ impl<'a> Chain<'a> {
         Chain { leaf, intermediates, trust }
     }
 
-    /// Checks the kind of certificate, its usage, its path to a CA, and its names.
+    /// Checks the kind of certificate, its usage, its path to a CA, and its names. A check that
+    /// does not apply yields `Ok`, because a reload compares old and new results by position.
     pub fn checks(
         &self,
         usage: Usage,
@@ -69,6 +70,8 @@ impl<'a> Chain<'a> {
         known: &Names,
     ) -> Vec<Result<(), String>> {
         let (now, hosts) = (UnixTime::now(), AltNames::of(self.leaf));
+        // A peer needs a node's certificate, not a user's. `may_serve` distinguishes the two by
+        // their usages and names, and is skipped while no nodes or users are known.
         let is_node =
             expected.purpose != Purpose::Peer || known.is_empty() || known.may_serve(self.leaf);
         let explain = |error| self.explain(&error, usage, now);
@@ -88,7 +91,8 @@ impl<'a> Chain<'a> {
         });
         match usage {
             Usage::Client if expected.purpose == Purpose::Peer => {
-                // A caller needs one of its hosts, unless its certificate names none.
+                // If peers check their callers, one of the expected names is enough, and as in etcd
+                // a certificate without any hosts passes. In all other roles, every name is needed.
                 let any = names.reduce(Result::or).filter(|_| hosts.count() > 0);
                 checks.push(any.filter(|_| expected.checks_callers).unwrap_or(Ok(())));
             }
