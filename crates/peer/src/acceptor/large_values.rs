@@ -98,7 +98,9 @@ impl LargeValueLink {
         });
     }
 
-    /// Whether a batch is in flight. After a failed batch, it counts only while it makes progress.
+    /// Whether the acceptor may be slow only because of a large value, in which case the proposer
+    /// gives its rounds more time. Any batch in flight counts, unless the latest batch failed. Then
+    /// the acceptor may be down, so as on the ordinary link, only an advancing transfer counts.
     pub fn is_transferring(&self) -> bool {
         let lane = self.link.destination();
         match lane.has_failed.get() {
