@@ -63,6 +63,10 @@ impl MessageSizer {
     }
 
     /// Adjusts the limits after a message of `bytes` bytes was in flight from `start` to `end`.
+    ///
+    /// Only a timeout begins a slow period, and it also drops the size limit to `MIN_BYTES`. A
+    /// failure counts as a timeout if it took at least the timeout of a fast link. Responses then
+    /// steer the size limit, so that a message takes between half of `TARGET_TIME` and all of it.
     pub fn note_end(
         &mut self,
         Range { start, end }: Range<Instant>,
@@ -80,6 +84,7 @@ impl MessageSizer {
                 self.timeouts = self.timeouts.saturating_add(1);
             } else if self.timeouts == 1 {
                 // A quick failure suggests that a broken link, not a slow one, caused the timeout.
+                // From the second timeout on, the link counts as slow despite such failures.
                 self.slow_until = None;
             }
             return;
@@ -95,6 +100,7 @@ impl MessageSizer {
         if took > TARGET_TIME {
             self.max_bytes = (bytes.min(self.max_bytes) / 2).max(MIN_BYTES);
         } else if took < TARGET_TIME / 2 {
+            // Double the size that was tried, and not the limit, which a small message never tests.
             self.max_bytes = self.max_bytes.max(2 * bytes).min(CHUNK_BYTES);
         }
     }

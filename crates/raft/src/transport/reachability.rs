@@ -4,10 +4,17 @@
 //! forward their clients' requests to it. So each voter regularly probes all the others
 //! ([`Call::Probe`](crate::Call::Probe)). A response shows that the prober can call that member,
 //! and says whether the member can call the prober. Unlike heartbeats, probes do not renew the
-//! leader's lease. A member is *eligible* to lead only if it has two-way contact with a quorum.
+//! leader's lease. A member's *distance* is the shortest of its recent round-trip times.
 //!
-//! Each response (`Probed`) also says whether its sender is eligible, and whether its disk or
-//! memory is *full*. A member's *distance* is the shortest of its recent round-trip times.
+//! Each response (`Probed`) also says whether its sender's disk or memory is *full*, and whether
+//! the sender is *eligible* to lead. That needs two-way contact with a quorum, which is all that
+//! `Reachability::is_eligible` tests. It also needs a working, trusted store that has space or can
+//! free some. A member *can lead* if it is eligible and not full.
+//!
+//! Three tests tolerate different delays of a response. `reaches` allows several election timeouts,
+//! and decides whether a member counts as unreachable. `is_responsive` allows about two round
+//! trips, and is used to choose the leader's successor. `is_healthy` allows no outstanding probe,
+//! and lets an idle cluster probe less often.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
@@ -96,7 +103,8 @@ impl Reachability {
         lock(&self.others).get(&id).map_or(Duration::ZERO, |other| other.round_trip)
     }
 
-    /// The shortest of the last three round trips to a member, which load hardly affects.
+    /// The shortest of the last three round trips to a member, which load hardly affects. It is
+    /// zero until the member has responded three times.
     pub fn distance(&self, id: ReplicaId) -> Duration {
         lock(&self.others).get(&id).map_or(Duration::ZERO, Other::distance)
     }

@@ -17,8 +17,8 @@
 //!    towards the quorum that acknowledges its start.
 //! 4. **Only a majority stops a member.** It stops once a quorum has applied entries that
 //!    contradict its own. Applied entries are committed, so plain Raft never has such a pair. But a
-//!    member that has served since its start is not a copy, and [refutes](may_refute) older ones
-//!    alone.
+//!    member that has served since its start is not a copy, so it needs no quorum to
+//!    [declare](may_refute) an older copy stale.
 //!
 //! A member that has bootstrapped on an empty directory while all others were down may learn later
 //! that it belonged to a cluster. It then stops permanently, and deletes nothing. A few stray
@@ -45,7 +45,8 @@ pub fn unused_term(highest: u64, run_id: u64) -> u64 {
     highest.saturating_add(SKIPPED_TERMS + run_id % SKIPPED_TERMS)
 }
 
-/// Whether no log can contain both entries, given that terms never decrease within a log.
+/// Whether no log can contain both entries. Terms never decrease within a log, so the entry with
+/// the lower term (`earlier`) would need to have the lower index too.
 fn excludes(one: Position, other: Position) -> bool {
     let (earlier, later) = (one.min(other), one.max(other));
     earlier.0 < later.0 && earlier.1 >= later.1
@@ -61,7 +62,9 @@ pub fn overwrites(entry: Position, applied: Position) -> bool {
 pub fn contradicts(one: &Report, other: &Report) -> bool {
     let Some((first, second)) = one.applied.zip(other.applied) else { return false };
     // Take the lower of the two applied entries, and look up the term of its index in the log of
-    // the member that is `ahead`. `term_ends` lists the last entry of each recent term.
+    // the member that is `ahead`. `term_ends` lists the oldest entry whose term is known, and then
+    // the last entry of each recent term. So the first element at or after the index has its term.
+    // For an index before that list, the term is unknown, and only `excludes` can show a conflict.
     let ((term, index), ahead) = if first < second { (first, other) } else { (second, one) };
     let is_purged = ahead.term_ends.first().is_none_or(|oldest| index < oldest.1);
     let end = ahead.term_ends.iter().find(|end| !is_purged && index <= end.1);
@@ -102,6 +105,8 @@ impl FirstElection {
         let is_cold_start = own.term > 0
             && member_list.is_quorum(|id| reports.contains_key(id))
             && reports.values().all(|other| !other.has_served);
+        // Rule 2: an absent voter may have used any of the next terms, and a later term shows that
+        // this member's copy has missed some.
         let has_all = member_list.all_voters().iter().all(|id| reports.contains_key(id));
         let skips = is_cold_start && (!has_all || highest > own.term);
         let term = unused_term(highest, own.life);
@@ -113,8 +118,9 @@ impl FirstElection {
 /// `voters` holds the responses of that cluster's voters.
 ///
 /// A witness is a voter that knows the member by an earlier store, and has never been in the
-/// present cluster. The witnesses must be at least half of `voters`, and at least as many as the
-/// present cluster has voters.
+/// present cluster. The witnesses must be at least half of `voters`, which includes the member, so
+/// that with it they are a majority of `other`. They must also be at least as many as the present
+/// cluster has voters, so that a smaller group cannot stop a larger cluster.
 pub fn is_second_cluster(
     (me, nonce, present): (ReplicaId, Nonce, &Members),
     other: ClusterId,

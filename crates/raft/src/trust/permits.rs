@@ -100,6 +100,7 @@ impl Scrubs {
     fn verify_for(&mut self, member: ReplicaId, now: Duration) -> Result<(), Denial> {
         let (ended, ended_at) = self.ended;
         match self.wanted.get(&member) {
+            // Scrubs are numbered from 1, and the one that the member waits for has not ended yet.
             Some(number) if *number > ended => {}
             Some(_) if now.saturating_sub(ended_at) < VERIFIED_FOR => {
                 return if self.has_found_damage { Err(Denial::SourceDamaged) } else { Ok(()) };
@@ -116,6 +117,7 @@ pub struct RepairPermit(Option<(ReplicaId, Duration)>);
 
 impl RepairPermit {
     /// Grants or extends a member's permission to be repaired, if this file's three rules allow it.
+    /// `reports` come from the members' registered URLs, and the caller has checked the nonce.
     pub fn request(
         &mut self,
         member: ReplicaId,
@@ -134,8 +136,10 @@ impl RepairPermit {
         if is_leaving && !member_list.is_quorum(|id| *id != member && serves(id)) {
             return Err(Denial::Needed);
         }
-        // A leaving member waits for every member in doubt. A member that is itself in doubt waits
-        // only for a new store that has been admitted and is catching up.
+        // A leaving member still counts towards quorums, so it waits for every member in doubt. Two
+        // members in doubt must not wait for each other, so such a member waits only for a repair
+        // in progress: a new store that has been admitted and is catching up. Both kinds also wait
+        // for the `holder` of the turn, until its turn expires or it reports an intact store.
         let comes_first = |other: &Report| match is_leaving {
             true => other.doubt.is_some(),
             false => other.doubt == Some(DistrustReason::Emptied) && other.takes_part,

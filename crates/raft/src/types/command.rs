@@ -93,7 +93,9 @@ impl LogCommand {
         matches!(self, LogCommand::Submit(..) | LogCommand::Write(_) | LogCommand::ImplicitWrite(_))
     }
 
-    /// Whether this is a client's write that must take effect only once. Keep-alives may repeat.
+    /// Whether this write must take effect only once, so that a follower forwards it with a write
+    /// ID. That covers the single-key and v2 writes, which are the unsigned ones, and all v3
+    /// commands except keep-alives, which are harmless to repeat.
     pub(crate) fn needs_id(&self) -> bool {
         self.is_unsigned_write() || matches!(self, LogCommand::V3(_)) && !self.is_keep_alive()
     }
@@ -115,7 +117,8 @@ impl LogCommand {
         }
     }
 
-    /// The feature level that the cluster must have reached to store and apply this command.
+    /// The feature level that the cluster must have reached to store and apply this command. A v3
+    /// command may match several arms, so its arms go from the highest level to the lowest.
     pub(crate) fn feature_level(&self) -> FeatureLevel {
         match self {
             LogCommand::Submit(..) => FeatureLevel::BASE,
@@ -140,6 +143,7 @@ impl LogCommand {
                 writes.len() as u64
             }
             LogCommand::Receipts(_) => 0,
+            // The worst case is a recursive delete of a directory and a key with the same name.
             _ => 2,
         }
     }

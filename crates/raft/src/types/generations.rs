@@ -46,7 +46,8 @@ pub struct ReplicaGenerations {
     pub own: Generation,
     /// The highest known generation of each other member.
     pub known: KnownGenerations,
-    /// Whether the next vote or entry advances the store's own generation.
+    /// Whether the next vote or entry advances the store's own generation. `repair/stale_store.rs`
+    /// sets it once a quorum has confirmed the store, and then about once a second.
     pub is_mark_due: bool,
 }
 
@@ -65,7 +66,8 @@ impl ReplicaGenerations {
         is_new
     }
 
-    /// Whether `announced` is a later generation than the known one, and continues it.
+    /// Whether `announced` has a higher count than the known generation. A lower count comes from
+    /// an older copy, and the same count with another tag from a copy that was opened separately.
     pub(crate) fn is_new(&self, member: ReplicaId, announced: Generation) -> bool {
         let known = self.of(member);
         announced != known && announced.continues(known)

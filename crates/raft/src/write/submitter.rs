@@ -69,7 +69,8 @@ impl Submitter {
     ) -> LocalBoxFuture<'a, Vec<Executed>> {
         Box::pin(async move {
             // A replica is *displaced* if its data directory has been moved or deleted. Except for
-            // renewals, it then passes commands on only if a quorum of the others can commit them.
+            // renewals, it then passes commands on only if it is *left behind*, which means that a
+            // quorum of the others can commit them without it.
             let are_renewals = commands.iter().all(LogCommand::is_renewal);
             if self.capacity.is_displaced_for(&commands)
                 && !are_renewals
@@ -170,8 +171,12 @@ impl Submitter {
         written.into_iter().map(|it| it.map_err(|it| NotAppended::no_leader(it.0))).collect()
     }
 
-    /// Waits until this replica has applied the revisions of v3 results. A timeout is not an error.
-    /// It does not wait for an entry that this replica rejects for lack of space.
+    /// Waits until this replica has applied the revisions of v3 results. The commands are already
+    /// committed, so a timeout is not an error.
+    ///
+    /// It does not wait for an entry that will not arrive. A replica that is out of space
+    /// (`rejects_entries`) first checks that it gets the entry at all. `unless_left_behind` ends
+    /// the wait if this replica stops taking entries, and the others go on without it.
     async fn await_revisions(
         &self,
         commands: &[LogCommand],
@@ -200,6 +205,8 @@ impl Submitter {
     /// room, and accepts a delete only if it has all earlier entries.
     async fn takes_entry(&self, commands: &[LogCommand], index: u64, deadline: Instant) -> bool {
         let may_grow = commands.iter().any(|it| matches!(it, LogCommand::V3(it) if it.may_grow()));
+        // `full_quorum` is `None` if the members with room form a quorum. The entry is then
+        // rejected here if it adds data, so only check whether it has arrived already.
         let is_rejected = may_grow && self.capacity.full_quorum().is_none();
         let max_wait = if is_rejected { Duration::ZERO } else { APPLY_TIMEOUT };
         let mut appended = self.core.appended.subscribe();

@@ -21,6 +21,16 @@ use crate::types::reports::{Position, SelfRepair};
 
 /// Determines whether a starting replica trusts its store, and makes a new doubt durable.
 /// `first_last` is the position of the last Raft log entry at this start.
+///
+/// `StoredDistrustReason::at_start` applies these rules in order:
+///
+/// 1. A stored doubt remains, because the replica has not caught up since it arose.
+/// 2. A store without one becomes `Torn` if the disk has discarded an incomplete write, which may
+///    have been acknowledged. That applies only if the store belongs to a cluster, and has the
+///    feature level from which members can repair themselves.
+/// 3. An `Emptied` store (one that replaces a lost store) becomes `Torn` once its log has reached
+///    its admission, because it may then hold the last copy of a later entry.
+/// 4. `Torn` is dropped unless self-repair is `On`: the operator accepts that risk.
 pub fn first_condition(
     disk: &Disk,
     settings: &Settings,
@@ -28,12 +38,9 @@ pub fn first_condition(
     first_last: Option<Position>,
 ) -> Result<InitialCondition, StoreError> {
     let admission: Option<Position> = read_fact(&disk.view(), fact::ADMISSION)?;
-    // Unless self-repair is `On`, a torn store is trusted: the operator accepts that risk.
     let heeds_tails = settings.self_repair == SelfRepair::On && !is_planted!(TrustsTornTail);
     let stored: Option<StoredDistrustReason> = read_fact(&disk.view(), fact::DOUBT)?;
     let is_torn = disk.log().was_torn() && disk.feature_level()? >= REPAIR_LEVEL;
-    // A new store whose log has reached its admission may hold the last copy of a later entry. So
-    // `at_start` counts it as torn, and no longer as empty.
     let has_admission = admission.is_some() && first_last >= admission;
     let next = StoredDistrustReason::at_start(
         stored,
@@ -45,8 +52,8 @@ pub fn first_condition(
     if next.is_some() != stored.is_some() {
         write_doubt(disk, next, None, None)?;
     }
-    // `settings.doubt` is what the process found at startup. It applies only to a store that has no
-    // cluster yet.
+    // `settings.doubt` says that the process has opened a new store or a placeholder instead of the
+    // member's own. It applies only while that store has no cluster.
     let doubt =
         next.map(StoredDistrustReason::doubt).or(settings.doubt.filter(|_| cluster.is_none()));
     if heeds_tails {
