@@ -105,7 +105,9 @@ impl Command {
         }
     }
 
-    /// Whether the command may give an existing key a TTL.
+    /// Whether the command may give an existing key a TTL. A key's first TTL may run even if it is
+    /// late, so a late command of this kind is not canceled before its key has been read. `Missed`
+    /// counts, although it deletes the key, because it was meant as a TTL.
     pub(crate) fn may_set_ttl(&self) -> bool {
         let expiry = match self {
             Command::Set { if_exists: Some(false), .. } => return false,
@@ -117,6 +119,9 @@ impl Command {
     }
 
     /// Whether the command is meant to set the TTL of an existing key, which may have one already.
+    /// Only such a command is tried ahead of its connection's earlier ones, in case it renews a
+    /// lock. Unlike `may_set_ttl`, this excludes a `SET` without `XX`, an `EXPIRE` with `NX`, and a
+    /// deadline that has passed.
     pub(crate) fn may_renew(&self) -> bool {
         let is_for_existing_key = match self {
             Command::Set { if_exists, .. } => *if_exists == Some(true),

@@ -118,8 +118,9 @@ impl Batch {
         let mut trials = self.trials();
         let known = trials.iter().position(|it| is_same(&it.state, &state));
         let position = known.unwrap_or_else(|| {
-            // If the key's countdown is still the one that the first trial saw, use that trial's
-            // TTL.
+            // Scripts need the time left. The first trial has it if it came from `expect`. It still
+            // applies unless a later write has restarted the countdown, and in that case the full
+            // TTL is the best estimate.
             if let Some(first) = trials.first().filter(|it| started <= it.state.index) {
                 state.ttl_ms = state.ttl_ms.map(|full| first.state.ttl_ms.unwrap_or(full));
             }
@@ -152,11 +153,14 @@ impl Batch {
                 if self.requests().iter().any(Request::reads_ttl) =>
             {
                 // The cached evaluation saw the key's original TTL, but the replies need the time
-                // left, which only `before` has. So evaluate again, with the same verdicts.
+                // left, which only `before` has. So evaluate again, with the same verdicts. They
+                // depend on time, so they are inferred from the cached replies: a request without a
+                // reply has waited, and `WITHDRAWN` marks a canceled one.
                 let as_before = |position, effect| match replies.get(position) {
                     None => Verdict::Wait,
                     Some(reply) if *reply == WITHDRAWN => Verdict::Withdraw,
-                    // Of this group, only the part that sets the first TTL has run.
+                    // Of this group, only the part that sets the first TTL has run. Withdraw the
+                    // whole group again. `evaluate_with` then asks about that part, and gets `Run`.
                     Some(Reply::Array(each))
                         if each.last() == Some(&WITHDRAWN)
                             && !matches!(effect, Effect::AddsTtl | Effect::AddsTtlToNewer) =>
@@ -183,6 +187,8 @@ impl Batch {
     }
 
     /// After an unknown outcome, records which request stored the value that may have been written.
+    /// Such a write has the index after that of its trial's state, or after `index_floor`, the
+    /// lower bound on all new indices, if that is higher.
     pub(crate) fn on_unknown(&self, index_floor: u64) {
         let Some((key, origins)) = self.origins() else { return };
         for Trial { state: before, evaluation } in self.trials().iter() {
@@ -271,8 +277,9 @@ impl Batch {
                 false => run_member(request, &mut changed, lua.as_deref_mut()),
             };
             let mut reply = match result {
-                // A long script runs in its turn, so that attempts do not fill the thread
-                // that runs long scripts.
+                // A long script runs in its turn, so that attempts do not fill the thread that runs
+                // long scripts. But a stalled thread can make even a short script run out of time,
+                // so that case returns `TooLong`, and is retried with the full budget.
                 Err(TooLong)
                     if request.is_attempt && !lua.is_some_and(|it| it.ran_out_of_time()) =>
                 {

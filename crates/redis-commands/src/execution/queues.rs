@@ -83,9 +83,10 @@ impl<Waiter> Queues<Waiter> {
         Ok(false)
     }
 
-    /// Whether the node can queue `bytes` more for `key`. There is a small reserve beyond the
-    /// node's limit. A key with less queued may use more of that reserve, so that busy keys cannot
-    /// starve the others.
+    /// Whether the node can queue `bytes` more for `key`. Beyond the node's limit, there is a
+    /// reserve of a sixteenth of it, of which `excess` would be in use. The unused rest must be at
+    /// least eight times what the key would have queued. So the last of the reserve stays for keys
+    /// with short queues, and busy keys cannot starve them.
     fn has_room(&self, key: &Key, bytes: usize) -> bool {
         let excess = (self.bytes + bytes).saturating_sub(MAX_QUEUED_BYTES);
         let own = || self.keys.get(key).map_or(0, |queue| queue.bytes) + bytes;

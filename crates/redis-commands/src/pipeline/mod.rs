@@ -140,7 +140,8 @@ impl<Tag> Pipeline<Tag> {
         self.open.loads_script || self.loading > 0
     }
 
-    /// Whether another group must start before all scripts can be in the cache.
+    /// Whether another group must start before all scripts can be in the cache. `loading` counts
+    /// started groups too, so this may be true although no queued group loads a script.
     pub fn must_start_to_load_scripts(&self) -> bool {
         self.open.loads_script || self.loading > 0 && !self.queue.is_empty()
     }
@@ -216,6 +217,8 @@ impl<Tag> Pipeline<Tag> {
     /// It names each group once, and several at a time, so that they can share a batch.
     pub fn upcoming_writes(&mut self) -> Vec<Key> {
         let next = self.first + self.started.len() as u64;
+        // Name no more until all groups of the previous announcement have started. The early work
+        // would be wasted if writes are being rejected, or if the client has gone.
         if self.unannounced > next || !self.has_written || self.has_client_gone() {
             return Vec::new();
         }
@@ -336,7 +339,8 @@ impl<Tag> Pipeline<Tag> {
     }
 
     /// Returns the oldest group's read, to run it again. The results of later reads of that key are
-    /// dropped, so they are repeated too. Returns `None` if a later write to the key has started.
+    /// dropped and repeated too, or the client could see a newer value before an older one. Returns
+    /// `None` if a later write to the key has started, because the read must not see that write.
     fn repeat_first(&mut self) -> Option<Request> {
         let read = self.started[0].read.take()?;
         let has_key = |group: &Started<Tag>| group.key.as_ref() == read.key();

@@ -131,13 +131,20 @@ impl Write {
 }
 
 /// The state of the rules on one connection.
+///
+/// Commands carry no send time, and a delay in the network is invisible. So the rules infer three
+/// facts from the moments at which the connection waits for input (`on_waiting`): `sent_at` for
+/// rule 1, `fresh_since` for rule 2, and `learned` for rule 5.
 pub(super) struct Rules {
     shared: Arc<Shared>,
     connection: u64,
-    /// The earliest time at which the current input may have been sent. `None` while there is none.
+    /// When the current burst of input was first seen, or `None` between bursts. All its commands
+    /// count as sent then. Another connection's value is known to be older than they are only if
+    /// its write started before this time.
     sent_at: Option<Duration>,
-    /// A lower bound on when the input that has not started yet was sent, valid unless the
-    /// process has paused since. `None` if that input may have waited through a pause or a timeout.
+    /// The latest time at which the connection was known to have no stale input. A pause of the
+    /// process after it makes the waiting input stale. `None` if that input is stale already,
+    /// because it may have waited through a pause or a timeout.
     fresh_since: Option<Duration>,
     /// The number of the latest write whose unknown outcome the client knew of when it sent the
     /// input that has not started yet.
@@ -169,6 +176,7 @@ impl Rules {
         }
     }
 
+    /// The field of this name, or `None` if input from the latest pause may have arrived after it.
     fn fresh_since(&self, now: Duration) -> Option<Duration> {
         let pause = self.shared.node.clock.latest_pause(now);
         self.fresh_since.filter(|since| pause.is_none_or(|pause| pause.settled_at <= *since))
@@ -280,14 +288,18 @@ impl Rules {
     /// Returns the time until the client is assumed to know of an unknown outcome, if one is due.
     pub(crate) fn on_waiting(&mut self, has_input: impl Fn() -> bool) -> Option<Duration> {
         let now = self.shared.node.clock.now();
+        // Old input cannot be told from new input behind it. So once input is stale, all of it is,
+        // until the connection has none left.
         let is_fresh = self.fresh_since(now).is_some() || !has_input();
         self.fresh_since = is_fresh.then_some(now);
+        // The burst ends if no input is left. A burst younger than `brief` ends without that check.
         let brief = self.shared.node.clock.timeout_for(0) / UNREAD_FRACTION;
         self.sent_at.take_if(|at| is_fresh && (now < *at + brief || !has_input()));
         let (number, learns_at) = self.learning?;
         if now < learns_at {
             return Some(learns_at - now);
         }
+        // Input that is already here may have been sent before the client knew of the outcome.
         if !has_input() {
             self.learned = number;
             self.learning = None;
