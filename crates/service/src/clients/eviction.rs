@@ -62,12 +62,22 @@ pub(super) fn hash_key(key: &[u8]) -> [u64; 2] {
 /// The dominant set of similar connections. It is narrowed to the most frequent address, then
 /// client, key prefix and key, while each step keeps over an eighth of all connections. A prefix or
 /// a key must also keep over half of the connections from the previous step.
+///
+/// Idle connections are closed first, in the order of their `likeness` to the crowd. Two rules
+/// depend on the newcomer:
+///
+/// 1. **The crowd yields to a much smaller set.** At the first trait in which the newcomer differs
+///    from the crowd, count the connections on each side, including the newcomer. If the crowd's
+///    side has at least twice as many, even the crowd's busy members may be closed. If that trait
+///    is not the address, the crowd's side must also be a majority of all connections.
+/// 2. **A majority makes room from its own connections.** If the newcomer joins a set that has over
+///    half of all connections, or such a set yields by rule 1, then all connections outside that
+///    set stay open, even idle ones. If several steps give such a set, the narrowest counts.
 pub struct DominantGroup {
     traits: ConnectionAttributes,
-    /// Connections that share fewer than this many of the crowd's traits stay open.
+    /// Connections that share fewer than this many of the crowd's traits stay open (rule 2).
     spared_below: usize,
-    /// Whether the crowd is at least twice as large as the set that the new connection would join.
-    /// If so, even its busy members may be closed.
+    /// Whether even the crowd's busy members may be closed (rule 1).
     must_yield: bool,
 }
 
@@ -101,18 +111,20 @@ impl DominantGroup {
             let is_alike = newcomer.known > level && dominant.likeness(newcomer) == level;
             (dominant.traits.values[level], dominant.traits.known) = (value, level + 1);
             if is_alike {
-                // `own` connections share the newcomer's value, and `count` share the crowd's.
+                // `own` connections share the newcomer's value, and `count` share the crowd's. If
+                // the two values are equal, so are the counts, and rule 1 does not apply yet.
                 let own = counts.get(&newcomer.values[level]).copied().unwrap_or(0);
                 let is_majority = 2 * count > total;
                 // Beyond the address, compare only once the newcomer's key is known: until then,
                 // the newcomer may turn out to belong to the crowd.
                 let is_comparable = level == 0 || is_majority && newcomer.known == LEVELS;
                 dominant.must_yield = is_comparable && 2 * (own + 1) <= count;
-                // A crowd that is a majority displaces no other connections, and is closed first.
+                // Rule 2.
                 if is_majority && (dominant.must_yield || newcomer.values[level] == value) {
                     dominant.spared_below = level + 1;
                 }
             } else if dominant.must_yield && 2 * count > total {
+                // Rule 1 applied at an earlier level, and this narrower set is still a majority.
                 dominant.spared_below = level + 1;
             }
         }

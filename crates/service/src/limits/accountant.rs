@@ -90,6 +90,9 @@ impl Accountant {
             return Ok(());
         }
         let account = self.account();
+        // `bytes` is the part of the cost that counts against the client. Being heavy matters only
+        // while the node rejects some additions (`limits_clients`) or some deletes. A rejected
+        // command is counted too, so a client stays heavy while it keeps trying.
         let bytes = account.lasting_bytes(cost);
         let is_heavy = bytes > 0
             && (account.limits_clients() || account.holds_back_deletes())
@@ -104,6 +107,7 @@ impl Accountant {
 
     /// Whether all recent writes that add data were rejected because their clients add the most.
     pub fn rejects_all_writers(&self) -> bool {
+        // The maximum is `Some(false)` if some write was tried, and none was admitted.
         let [current, previous] = lock(&self.ranking).has_admitted;
         current.max(previous) == Some(false) && self.account().limits_clients()
     }
@@ -119,6 +123,7 @@ impl Accountant {
         exact: impl AsyncFnOnce() -> Result<Cost, RequestError>,
     ) -> Result<Cost, RequestError> {
         let account = self.account();
+        // For these keys, only a delete leaves history. `limits_clients` never rejects a delete.
         let is_delete = estimate.history_bytes > 0;
         let may_reject = account.holds_back_deletes() || account.limits_clients() && !is_delete;
         // Boxed to keep the futures of ordinary requests small.
@@ -126,7 +131,9 @@ impl Accountant {
         self.admit(cost).map(|()| cost)
     }
 
-    /// Corrects the charge to a client, once the result shows the `actual` cost of its write.
+    /// Corrects the charge to a client, once the result shows the `actual` cost of its write. A
+    /// write that was `admitted` as free is charged now. A write that was charged for a new key is
+    /// refunded if it created none.
     pub(crate) fn settle(&self, admitted: Cost, actual: Cost) {
         if admitted == Cost::default() && actual != admitted {
             self.count(self.account().lasting_bytes(actual));

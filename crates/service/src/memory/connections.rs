@@ -51,8 +51,10 @@ fn receive_buffer_bytes(connections: usize, memory: &health::capacity::Memory) -
     ((connections as u64) << 17 > memory.idle_pool_bytes() / 2).then_some(SMALL_BYTES)
 }
 
-/// The limit on watch streams and lock waiters, given that `used` are open. Clients that hold few
-/// may exceed the limit (see `Scheduler::claim`), so the memory must have room for that too.
+/// The limit on watch streams and lock waiters, given that `used` are open. It is the lower of two
+/// bounds. `openable` lets new waiters take about half of the room that is left, because their size
+/// is an estimate. `fitting` waiters would make the memory full. Clients that hold few may exceed
+/// the limit by a fifth (`Scheduler::claim`), so that excess must stay within `fitting` too.
 fn waiter_capacity(used: u64, memory: &health::capacity::Memory) -> usize {
     let openable = used + memory.openable_bytes() / WAITER_BYTES;
     let fitting = used + memory.room_until_full_bytes() / WAITER_BYTES;
@@ -96,6 +98,8 @@ impl Context {
                 false => open.push((holder, bytes)),
             }
         }
+        // Judge again, by only the memory that closing client connections can free. That needs the
+        // sockets' queues, so keep the first result if `/proc` does not show them.
         let are_queues_unknown = counts_sockets && queues.is_empty();
         let excess_bytes = match are_queues_unknown {
             true => excess_bytes(memory, is_full),
@@ -113,7 +117,8 @@ impl Context {
     }
 
     /// The memory of connections that were just closed. The measurement includes it until the
-    /// allocator has returned it.
+    /// allocator has returned it. It is estimated as the drop in `open_bytes` since a baseline,
+    /// which this call records unless there is one from the last `MAX_INTERVAL`.
     fn recently_closed_bytes(&self) -> u64 {
         let (now, heap_bytes) = (self.environment.now(), self.open_bytes(0));
         let mut closing = lock(&self.closing);
@@ -128,7 +133,9 @@ fn charged_bytes(queued_bytes: u64) -> u64 {
     2 * queued_bytes
 }
 
-/// How many bytes to free by closing connections. Room for `MIN_CALLS` waiters is always left.
+/// How many bytes to free by closing connections. It is 0 until the whole process nears the size at
+/// which the node counts as full. Then it is enough to get a margin below that size, unless closing
+/// cannot avert running out of memory. Room for `MIN_CALLS` waiters is always left.
 fn excess_bytes(memory: &health::capacity::Memory, is_full: bool) -> u64 {
     let closable_bytes = memory.traffic.connection_bytes.saturating_sub(MIN_CALLS * WAITER_BYTES);
     memory.excess_open_bytes(is_full).min(closable_bytes)

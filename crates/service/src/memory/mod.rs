@@ -173,7 +173,7 @@ impl Memory {
         self.pool.resize(pool_bytes, large_part(pool_bytes));
         // Pages get at most half of the pool, because reads need it too. After a burst, the
         // allocator also keeps the memory of freed pages, so a member with little memory gives them
-        // less.
+        // less: 24 MiB below half, but at least an eighth.
         let page_bytes = (pool_bytes / 8).max((pool_bytes / 2).saturating_sub(24 << 20));
         self.small_pages.resize(page_bytes, page_bytes);
         self.requests.throttle(to_usize(memory.request_bytes()));
@@ -223,7 +223,9 @@ impl Memory {
     }
 }
 
-/// The part of a pool of this size that large reservations may take.
+/// The part of a pool of this size that large reservations may take. The rest stays for smaller
+/// ones. It is a sixteenth of the pool, but at least `LARGE_BYTES`, so that any of them fits. A
+/// tiny pool keeps only a third.
 fn large_part(pool_bytes: usize) -> usize {
     pool_bytes - (pool_bytes / 16).max(LARGE_BYTES.min(pool_bytes / 3))
 }

@@ -93,17 +93,21 @@ impl<'a> ReadSteps<'a> {
         Ok(memory)
     }
 
-    /// Prepares another attempt. Returns the error for a read that can get no higher limit.
+    /// Prepares another attempt after a response has exceeded `limit_bytes`. If the pool granted
+    /// all that was wanted, the next attempt wants more. Otherwise wanting more is useless, so the
+    /// read waits for the pool to grow, or fails.
     pub async fn advance(&mut self, deadline: Instant) -> Result<(), Error> {
         if self.limit_bytes >= MAX_RESPONSE_BYTES {
             return Err(Error::ResponseTooLarge);
         }
         if self.limit_bytes == self.wanted_bytes {
+            // Each attempt repeats the read, so go straight to an eighth of the share or pool.
             let stride_bytes = self.share.limit_bytes().min(self.memory.pool.limit_bytes()) / 8;
             self.wanted_bytes = (2 * self.wanted_bytes).max(stride_bytes);
             return Ok(());
         }
-        // Retry later if the pool is only temporarily smaller than it is on an idle node.
+        // Retry later if the pool is only temporarily smaller than it is on an idle node, where it
+        // grants `largest_bytes`. A limit within 1/32 of that counts as the most that there is.
         let largest_bytes = self.memory.largest_bytes();
         let is_shrunk = self.limit_bytes < self.encoding.response_bytes(largest_bytes) / 32 * 31;
         if is_shrunk && Instant::now() + RETRY_INTERVAL < deadline {

@@ -48,14 +48,22 @@ impl Claim {
 }
 
 /// The state of one limit. `W` is the handle that notifies a waiting request.
+///
+/// An ordinary grant must pass three tests (`lacking`). It must fit in `capacity`, together with
+/// what is in use. `threshold` and `ceiling` look only at what is in use already, so they limit how
+/// many requests run at a time, but not how large one may be. Both are off by default, and their
+/// owners set them by the free memory. `try_borrow` and `claim` skip these tests, and may exceed
+/// the capacity by a reserve.
 pub struct Scheduler<W> {
     capacity: usize,
-    /// The most that a waiting request is granted.
+    /// A waiting request that asks for more than this is granted only this much.
     largest: usize,
-    /// Requests wait while more than this amount is in use, not counting `borrowed`.
+    /// Requests wait while more than this amount is in use, not counting `borrowed`. It throttles
+    /// the bytes of large requests.
     threshold: usize,
     max_waiting: usize,
-    /// Nothing is granted while this much is in use. It also caps the length of a bounded queue.
+    /// Requests wait while this much is in use, including `borrowed`. It bounds a number of calls.
+    /// Waiting calls take memory too, so it also caps the length of a bounded queue.
     ceiling: usize,
     used: usize,
     /// The part of `used` that `try_borrow` has granted.
@@ -158,18 +166,23 @@ impl<W> Scheduler<W> {
         fits
     }
 
-    /// Takes a small amount from a `reserve` beyond the capacity, ahead of waiting requests. The
-    /// less a client holds, the more of the reserve it may use, so the last of it stays for the
-    /// lightest clients. A client that holds over half of all use is judged per connection, and may
-    /// use only half of the reserve. A throttle does not close the reserve.
+    /// Takes a small amount ahead of waiting requests, from a `reserve` beyond the capacity, or
+    /// beyond the threshold if that is lower.
+    ///
+    /// Afterwards, the unused reserve must still be at least twice what the borrower holds in all.
+    /// So the last of the reserve stays for the lightest clients.
+    ///
+    /// A client with over half of `used` is judged by what this connection holds, so that its light
+    /// connections can pass its heavy ones. It could open any number of connections, so only the
+    /// first half of the reserve is open to it.
     pub fn try_borrow(&mut self, holder: Holder, amount: usize, reserve: usize) -> bool {
         // With the same holder twice, `data_memory` returns what its connection holds.
         let (held, reserve) = match self.held_by(holder.client) {
             held if 2 * held > self.used => (self.data_memory(holder, holder).0, reserve / 2),
             held => (held, reserve),
         };
-        // Only borrowed amounts use up the reserve, because other grants may exceed a throttle, or
-        // a capacity that has since been lowered.
+        // `overdraft` is the part of the reserve that would be in use. Only borrowed amounts count,
+        // because other grants may exceed a throttle, or a capacity that has since been lowered.
         let excess = (self.used + amount).saturating_sub(self.threshold());
         let overdraft = excess.min(self.borrowed + amount);
         let fits = overdraft + 2 * (held + amount) <= reserve;
@@ -250,10 +263,13 @@ impl<W> Scheduler<W> {
     }
 
     /// Returns the slow connections to close so that the first queued request fits, heaviest first,
-    /// or none if closing them would not be enough. A connection qualifies if it holds at least
-    /// twice what the request's holder would then have. If `may_preempt` accepts that holder,
-    /// holding more than it and over a quarter of the limit also qualifies. `spares_own` exempts
-    /// the request's own client.
+    /// or none if closing them would not be enough. `spares_own` exempts the request's own client.
+    ///
+    /// A connection qualifies if it holds at least twice what the waiter would then have, so equals
+    /// do not close each other. Different clients are compared by their totals. That rule cannot
+    /// help a very large request, so holding more than the waiter and over a quarter of the limit
+    /// also qualifies, if `may_preempt` accepts the waiter. `Limit` does not accept the retry of a
+    /// connection that was just closed, or two slow clients could keep closing each other.
     pub fn obstacles(
         &self,
         is_slow: impl Fn(Holder) -> bool,
@@ -299,7 +315,8 @@ impl<W> Scheduler<W> {
         (own + 1) * factor <= held
     }
 
-    /// The amounts of two holders: per client if their clients differ, otherwise per connection.
+    /// What two holders hold, at the level at which they compete: their clients' totals if the
+    /// clients differ, and otherwise their connections' amounts.
     fn data_memory(&self, one: Holder, other: Holder) -> (usize, usize) {
         let held = |it: Holder| match one.client == other.client {
             true => self.held_on(it),

@@ -161,10 +161,12 @@ impl QuotaUsers {
             let growth = Growth { live_bytes, stored_bytes };
             after.note(user.into(), Written { growth, needs_room: true });
         }
+        // The history grows by all that is stored, less the net growth of the live data.
         let quota = &mut account.quota;
         quota.live_bytes = quota.live_bytes.saturating_add_signed(added - deleted);
         quota.history_bytes = quota.history_bytes.saturating_add_signed(stored + deleted - added);
         account.tombstone_quota_bytes += tombstones as u64;
+        // In the mode `fit`, only live data counts, so writes that add none need no share.
         account.fits_history && added == 0
             || !after.must_yield(&account, 0, Write { user, bytes: 0 }, 0)
     }
@@ -203,6 +205,14 @@ impl QuotaUsers {
 
     /// Whether the write exceeds its user's share, if each write in flight counts `copies` times,
     /// and the user is charged `charge_bytes` for it.
+    ///
+    /// Shares apply only if this write and those in flight would make the quota scarce, and another
+    /// user is known. Then a user must yield in either of two cases:
+    ///
+    /// - It is *heavy*: it has added more than some rival, at least half as much as the top user,
+    ///   and at least `MODEST_BYTES`.
+    /// - Its additions since the quota became scarce, with this charge, exceed the room that is
+    ///   left. Each byte that it takes also shrinks that room, so it stops at about half of it.
     fn must_yield(
         &self,
         account: &ResourceAccount,
@@ -230,7 +240,6 @@ impl QuotaUsers {
         let limit = account.present_limit(Resource::Quota).expect("the quota is scarce");
         let gone_bytes = (limit.hard_bytes - limit.target_bytes).saturating_sub(room_bytes);
         let taken_bytes = own.added_while_scarce.lasting_bytes(account).min(gone_bytes);
-        // A user may take as much as it leaves, which is half of the room.
         is_heavy || taken_bytes + in_flight_bytes + charge_bytes > room_bytes
     }
 }

@@ -69,7 +69,9 @@ pub struct Budget {
     all: Limit,
     /// The limit for large reservations, which take their units here first and then from `all`.
     large: Limit,
-    /// Counts the units that `try_keep` has granted. No connection is closed for holding them.
+    /// Counts the units that `try_keep` has granted, which are part of a reservation in `all`. No
+    /// connection is closed for holding them. Its capacity is 0, so each grant is borrowed from the
+    /// reserve that `try_keep` passes, and clients that hold little get the last of that.
     lasting: Limit,
     /// When a waiter last looked for slow connections of any client.
     evicted_any_at: Mutex<Option<Instant>>,
@@ -143,6 +145,7 @@ impl Budget {
         let [units, large_units] = [limit_bytes, large_bytes].map(to_units);
         self.large_units.store(large_units, Relaxed);
         self.units.store(units, Relaxed);
+        // The units for small messages lie beyond the capacity, where only borrowing reaches them.
         self.all.resize(units - self.kept_units(units), large_units);
         self.large.set_capacity(large_units);
     }
@@ -356,6 +359,8 @@ fn to_units(bytes: usize) -> usize {
     (bytes / UNIT_BYTES).min(u32::MAX as usize)
 }
 
+/// What a reservation of `units` takes from the limit `large`: all of them if it is large, and
+/// otherwise none. The field of the same name is the capacity of that limit.
 fn large_units(units: usize) -> usize {
     if units > to_units(LARGE_BYTES) { units } else { 0 }
 }

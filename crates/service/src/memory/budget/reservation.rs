@@ -98,6 +98,9 @@ impl Reservation {
             budget.fit_to_total();
         }
         let units = budget.units_for(bytes);
+        // `units` is capped by the budget's size, so an oversized message may hold fewer units than
+        // its bytes need. If the budget has grown since, a size that was granted must still succeed
+        // without more units.
         if units <= held || bytes <= self.granted_bytes {
             self.shrink_own(bytes);
             return true;
