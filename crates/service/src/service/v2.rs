@@ -56,8 +56,8 @@ impl Service {
 
     /// Returns the memory cost of a command on the named node, or fails if there is no room for it.
     pub(super) async fn admit_write(&self, name: &str, cost: Cost) -> Result<Cost, RequestError> {
-        // A delete costs memory only on CASPaxos, where it leaves a tombstone. `history_bytes` is
-        // the size of that tombstone.
+        // Only two kinds of command are charged: one that adds data, and a delete on CASPaxos,
+        // which leaves a tombstone of `history_bytes`.
         if !cost.adds_data() && (cost.history_bytes == 0 || self.raft().is_some()) {
             return Ok(Cost::default());
         }
@@ -77,7 +77,8 @@ impl Service {
         })
     }
 
-    /// Corrects the client's charge after a write: if the key existed, the write cost nothing.
+    /// Refunds the charge for a new key if the write found that the key existed already. The charge
+    /// for a delete's tombstone is never refunded.
     pub(super) fn settle(&self, cost: Cost, has_existed: bool) {
         self.context().accountant.settle(cost, if has_existed { Cost::default() } else { cost });
     }

@@ -116,11 +116,14 @@ impl Registers {
     ) -> Result<Swap, RequestError> {
         let bytes = value_bytes(&write)?;
         let accountant = &self.admitter.context.accountant;
+        // A write to an absent key has a known cost. For an existing key the cost depends on its
+        // TTL, which is unknown here, so the write is admitted as free and `settle` charges it.
         let estimate = match expected {
             Some(_) => Cost::default(),
             None => cost_of(&key, &State::default(), &write),
         };
-        // The accountant calls `exact`, which may cost a read, only if it may reject the write.
+        // The exception is a delete, which can be rejected because it leaves a tombstone. The
+        // accountant calls `exact`, and so reads the key, only while it may reject writes.
         let exact = async || match (expected, &write) {
             (Some(_), Write::Delete) => Ok(cost_of(&key, &self.read(key.clone()).await?, &write)),
             _ => Ok(estimate),
@@ -151,6 +154,9 @@ impl Registers {
     ) -> Result<(State, State), RequestError> {
         let accountant = &self.admitter.context.accountant;
         let name_bytes = key.as_str().len();
+        // The write is unknown until the key is read, so it is admitted as free and `settle`
+        // charges it. Only while the accountant may reject writes does it call `exact`, which reads
+        // the key and tries `change` on it.
         let mut absent = None;
         let exact = async || {
             let state = self.read(key.clone()).await?;
@@ -284,7 +290,9 @@ fn to_state(record: Record, ttl: Option<Ttl>) -> State {
 }
 
 /// A write's memory cost. It is zero for a key that already has a TTL: no write makes such a key
-/// need more memory, and deleting it frees more than its tombstone takes.
+/// need more memory, and deleting it frees more than its tombstone takes. Otherwise, creating a key
+/// or giving it a TTL costs as much as one key, and a delete costs a tombstone. A plain overwrite
+/// takes no memory, because values stay on disk. `cost_between` must follow the same rule.
 fn cost_of(key: &Key, state: &State, write: &Write) -> Cost {
     let name_bytes = key.as_str().len();
     let exists = state.value.is_some();

@@ -111,14 +111,18 @@ impl V3 {
         while self.exceeds_quota(proposal) {
             let status = self.status();
             // Keys deleted at the compacted revision stay until a later revision is compacted, and
-            // only a write creates that revision. So admit this write if such keys remain. Each of
-            // them counts as two versions: its last put and its tombstone.
+            // only a write creates that revision. Waiting would not help, so admit this write
+            // beyond the quota, if all of these hold:
+            // - It is a small write, and the current revision is compacted (`unblocks_compaction`).
+            // - That compaction has removed all that it can.
+            // - A deleted key remains. It counts as two versions: its last put and its tombstone.
             if self.replica().unblocks_compaction(proposal)
                 && status.reclaimed == status.compacted
                 && status.versions > status.keys + 1
             {
                 break;
             }
+            // No compaction can help if there is no history, or the write alone exceeds the quota.
             let is_hopeless = status.versions <= status.keys || Some(bytes) > self.quota_bytes();
             if is_hopeless || Instant::now() >= deadline {
                 return Err(Error::NoSpace);

@@ -5,8 +5,13 @@
 //! reserves memory for each watcher until it has been sent. A revision that exceeds the watchers'
 //! memory budget is read in chunks, if its watcher accepts fragments.
 //!
-//! The *pool* is the free memory from which all responses reserve. Large pages also take from a
-//! *share*, the smaller budget `v3_watchers`. A *turn* is a slot in a limit on concurrent reads.
+//! The *pool* is the free memory from which all responses reserve. A *turn* is a slot in a limit on
+//! concurrent reads. Two sizes decide how a page is handled:
+//!
+//! - `SMALL_BYTES` decides how it is read. A page up to this size is read first and then reserved.
+//!   A larger page is reserved first, from the pool and from a *share* (the budget `v3_watchers`).
+//! - `LARGE_BYTES` (2 MiB) decides which budget holds it until it is sent. A page up to this size
+//!   belongs in `small_pages`, and a larger page stays in the share.
 
 use std::sync::Arc;
 
@@ -28,7 +33,7 @@ const MAX_SMALL_READS: usize = 2;
 const SMALL_BYTES: usize = 512 << 10;
 
 /// The pool memory that a page of this size needs until it is sent. gRPC sends large events as they
-/// are, and frees the others as it copies them, so only a huge page's copy takes notable memory.
+/// are, and frees the others as it copies them, so its copy counts only above `LARGE_BYTES`.
 fn pooled_bytes(page_bytes: usize, encoding: Encoding) -> usize {
     match encoding {
         Encoding::Protobuf if page_bytes <= LARGE_BYTES => page_bytes,
@@ -118,6 +123,7 @@ impl Pages {
         loop {
             let turn = self.large_read.take(1).await;
             let memory = steps.reserve(None).await.map_err(v3_error)?;
+            // The attempt wants over half of the share, or more than the pool has granted.
             if steps.is_huge() {
                 fetch = fetch.in_parts();
             }
