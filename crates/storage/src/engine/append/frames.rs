@@ -32,7 +32,9 @@ impl State {
     ) -> Result<(u64, Vec<RecordLocation>), NoSpace> {
         let (log_id, segment_bytes) = log;
         let size_bytes: usize = changes.iter().map(Change::size_bytes).sum();
-        // The end of a frame at `offset` that holds `bytes` plus these changes.
+        // The end of a frame at `offset` that holds `bytes` plus these changes. A change counts at
+        // its full size even if it becomes a shorter reference, and so does its place. That keeps a
+        // read of `place.bytes` within the segment.
         let end = |offset: u32, bytes: usize| offset as usize + frame_bytes(bytes + size_bytes);
         let fits = |end: usize| end <= segment_bytes as usize;
         assert!(fits(end(0, 0)), "{size_bytes} bytes of changes are more than a segment holds");

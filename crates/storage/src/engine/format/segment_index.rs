@@ -1,7 +1,8 @@
 //! Index files, which summarize a sealed segment so that startup need not read it. A file first
 //! lists all the segment's removals, in log order. Then it lists the puts that were still live when
-//! the file was made, without their values. Startup applies the records in file order, because
-//! older releases interleaved the two kinds.
+//! the file was made, without their values. This order gives the same result as the log's, because
+//! no later removal has cancelled a live put. Startup applies the records in file order, so it also
+//! reads the files of older releases, which interleaved the two kinds.
 //!
 //! A segment gets its index file once a frame of a later segment is durable. A missing or corrupt
 //! index file is rebuilt after the next start.

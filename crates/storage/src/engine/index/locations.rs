@@ -114,6 +114,8 @@ impl RecordLocations {
         change: impl Fn(Option<RecordLocation>) -> RecordLocation,
     ) -> Option<RecordLocation> {
         if let Some(packed) = PackedKey::new(key).filter(|_| !self.whole.contains_key(key)) {
+            // The table holds one key per head. If another key has this head, the table is left
+            // unchanged, and this key is stored unpacked below.
             let mut is_head_taken = false;
             let old = self.packed.update(packed.head, |old| {
                 let Some(old) = old else { return Some(packed.to_record(change(None), names)) };
@@ -136,11 +138,14 @@ impl RecordLocations {
 
     fn count_insertion(&mut self, length: usize) {
         self.whole_bytes += whole_bytes(length);
+        // Assume that the insertion splits a full node, whose keys are then no longer dense.
         self.dense_keys = self.dense_keys.saturating_sub(NODE_KEYS);
     }
 
     fn count_removals(&mut self, keys: usize, bytes: usize) {
         self.whole_bytes -= bytes;
+        // A gap in a full node frees no memory. Each dense key is discounted by half an entry, so
+        // dropping two discounts per key cancels the entry that was just subtracted.
         self.dense_keys = self.dense_keys.saturating_sub(2 * keys);
         assert_eq!(self.whole.is_empty(), self.whole_bytes == 0, "each key is counted once");
         assert!(self.dense_keys <= self.whole.len(), "only present keys count as dense");

@@ -127,7 +127,9 @@ struct ViewOverlay {
     /// The previous position of each changed key, by space; [`RecordLocation::ABSENT`] if it is
     /// new.
     places: BTreeMap<u32, RecordLocations>,
-    /// Spaces that were dropped or created, as they were just before that.
+    /// Spaces that were dropped or created, as they were just before that. Such a copy replaces the
+    /// current space for this view and never changes, so no later change needs saving in `places`.
+    /// The positions that were saved before the drop still override it.
     dropped: BTreeMap<u32, Arc<RecordLocations>>,
 }
 
@@ -258,6 +260,8 @@ impl Index {
     }
 
     /// Records that *cleaning*, the compaction of a segment, has copied a key's record to `place`.
+    /// The value is the same, so open views save nothing and read the copy too. `since` is kept,
+    /// because the key's earlier puts remain on disk until their segments are removed.
     pub fn relocate(&mut self, change: &Change<'_>, place: RecordLocation) {
         let Change::Put { space, key, .. } = *change else { return };
         let moved = |old: Option<RecordLocation>| RecordLocation {
@@ -445,7 +449,9 @@ impl Index {
         )
     }
 
-    /// Returns a space's index, and the saved positions that override it for the view.
+    /// Returns a space's index (`now`), and the saved positions that override it (`before`). A view
+    /// sees a key's place in `before` if there is one, even `ABSENT`, and otherwise its place in
+    /// `now`. A view that began after the latest commit has no overlay, and sees only `now`.
     fn seen_by(
         &self,
         view: Option<ViewId>,

@@ -66,6 +66,8 @@ pub fn head_of(key: &[u8]) -> Head {
 /// The tail of a put's history row repeats the revision, multiplied by two. This XORs that copy
 /// out, so that the field packs into fewer bits. A second call restores the tail.
 fn toggle_revision(head: &[u64], mut tail: Tail) -> Tail {
+    // `head` is the tag, the revision, and a field whose high half is the change's number and whose
+    // low half is its kind, padded with zeros.
     let is_put = head[0] == u64::from(HISTORY_ROW) && head[2] as u32 == 0;
     if is_put {
         tail[1] ^= head[1] << 1;
@@ -138,6 +140,8 @@ pub fn key_length(record: &Record) -> usize {
     record[LENGTH] as usize
 }
 
+/// Rebuilds a record's key. It writes the whole head and all fields of the tail. The parts that the
+/// key lacks are zeros at the end, which truncating to the stored length removes.
 pub fn key_of(record: &Record, names: &Interner) -> Vec<u8> {
     let name = name_id(record).map_or(&[][..], |id| names.get(id));
     let mut key = Vec::with_capacity(key_length(record).max(HEAD_BYTES) + TAIL_FIELDS);

@@ -83,6 +83,8 @@ impl Maintenance {
     }
 
     /// The free space needed to clean the sealed (no longer written) segment with most live data.
+    /// That is the size of its copies plus the space that is always preallocated ahead of writers,
+    /// minus the space that is preallocated already.
     pub fn cleaning_bytes(&self) -> u64 {
         let state = self.shared.lock();
         let index = &self.shared.readable().index;
@@ -111,6 +113,7 @@ impl Maintenance {
             self.shared.wanted_bytes.store(0, Ordering::Relaxed);
             let requested = stats.thorough_upto;
             let done = self.seal_if_due(stats)?;
+            // A request for thorough cleaning is complete, unless a newer one arrived meanwhile.
             if done == Done::Nothing {
                 self.shared.lock().cleans_upto.take_if(|upto| Some(*upto) == requested);
             }
@@ -157,6 +160,8 @@ impl Maintenance {
                 let _state = self.shared.lock();
                 let index = &self.shared.readable().index;
                 assert_eq!(index.live_bytes_in(segment), 0, "segment {segment} has live records");
+                // Views from this one on see only live records, so they never read the segment.
+                // Older views may still read its overwritten records, and the next stage waits.
                 Stage::Emptied(index.current_view())
             }
             Stage::Emptied(view) if oldest_view < view => {

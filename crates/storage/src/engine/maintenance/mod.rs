@@ -141,7 +141,8 @@ impl Maintenance {
             return Ok(Done::Step);
         }
         // Preallocation goes first, because writers block when the space runs out. With `false`, it
-        // acts only if little room is left.
+        // acts only if little room is left. Its error is returned only if no other task takes a
+        // step, because on a full disk cleaning must still run to free space.
         let room = self.make_room(false);
         self.is_urgent = self.stats().is_urgent();
         // Stop after preallocating, unless cleaning is urgent: fast writers would starve cleaning.
@@ -149,6 +150,8 @@ impl Maintenance {
             return room;
         }
         limit_memory(&mut self.shared.lock().unindexed);
+        // Cleaning normally comes last. If it is urgent, it yields only to the index files of
+        // segments that it is unlikely to remove soon, and to an index file that is already begun.
         let done = self.run_first(match self.is_urgent {
             true => {
                 &[Self::index_lasting_segment, Self::clean, Self::make_index_file, Self::fill_spare]

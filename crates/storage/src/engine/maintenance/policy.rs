@@ -87,6 +87,8 @@ impl CleaningStats {
             Pressure::Short | Pressure::Full => self.has_excess_garbage() || cheapest.is_some(),
         };
         let oldest = Some(oldest).filter(fits);
+        // The oldest segment is taken even if it is not worthwhile, because that lets cleaning get
+        // at other garbage: the deletes files after it or, in the original layout, later segments.
         let chosen = if self.is_oldest_due() { oldest.or(cheapest) } else { cheapest.or(oldest) };
         let wasteful = || {
             let wasteful = candidates.iter().filter(fits).filter(|it| self.is_wasteful(it));
@@ -109,7 +111,9 @@ impl CleaningStats {
             && segment.garbage_bytes() >= min_gain_bytes.max(segment.sizes.used_bytes / 8)
     }
 
-    /// Whether to seal the active segment early, to get its garbage back.
+    /// Whether to seal the active segment early, to get its garbage back. It must hold enough
+    /// garbage, either for a full disk (`is_needed`) or for thorough cleaning (`is_worthwhile`).
+    /// And `choose`, which found nothing before, must find a segment once this one is sealed.
     pub fn needs_seal(mut self) -> bool {
         self.sealed.push(self.active);
         let CleaningStats { active, .. } = self;
@@ -134,6 +138,9 @@ impl CleaningStats {
             }
             Pressure::Full => return garbage > self.lasting_garbage_bytes(),
         };
+        // The first test is the goal: the files exceed the live data by at most `tolerated`. But it
+        // also counts the unused ends of segments, which cleaning would reproduce. So the second
+        // test requires enough real garbage, or cleaning might never end.
         self.sealed_bytes() > self.live_bytes + tolerated && garbage > tolerated / 2
     }
 
@@ -158,12 +165,16 @@ impl CleaningStats {
         self.pressure != Pressure::None || self.is_behind()
     }
 
+    /// Whether the log has outgrown the size at which cleaning begins, by `margin`. One segment of
+    /// the margin allows for the active segment, which counts here but cannot be cleaned. The rest
+    /// is slack, in which cleaning can catch up without slowing the writers.
     fn is_behind(&self) -> bool {
         let margin = self.segment_bytes + self.segment_bytes / 4 + self.live_bytes / 32;
         self.sealed_bytes() + self.active.sizes.used_bytes
             > self.live_bytes + self.tolerated_bytes() + margin
     }
 
+    /// The disk space of the sealed segments, however full they are, and of the deletes files.
     fn sealed_bytes(&self) -> u64 {
         self.sealed.len() as u64 * self.segment_bytes + self.deletes_bytes
     }
@@ -190,6 +201,8 @@ impl CleaningStats {
         segment.live_bytes + if is_oldest { 0 } else { segment.sizes.delete_bytes }
     }
 
+    /// Whether ordinary cleaning gains enough from `segment`. Unlike `is_wasteful`, the test for
+    /// thorough cleaning, this subtracts the deletes file and depends on the disk's pressure.
     fn is_worthwhile(&self, segment: &Segment) -> bool {
         let cost = self.cost(segment);
         cost == 0 || cost + self.min_gain_bytes() <= segment.sizes.used_bytes
@@ -205,6 +218,7 @@ impl CleaningStats {
     }
 
     /// Whether to wait, because the next writes may still overwrite most of the one sealed segment.
+    /// The wait ends once the active segment holds twice the size of the live data.
     fn awaits_overwrites(&self) -> bool {
         self.sealed.len() == 1 && self.active.sizes.used_bytes < 2 * self.live_bytes
     }

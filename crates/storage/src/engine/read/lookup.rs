@@ -123,7 +123,8 @@ impl Shared {
                     next = [key, b"\0"].concat();
                 }
             })?;
-            // A batch is read to its end, so large values do not make it grow.
+            // Double the batch, but only up to as many records of this batch's mean size as fit in
+            // `VISITED_BYTES`, because a batch is read in full even if `visit` stops early.
             let bytes: usize = puts.iter().map(|(place, _)| place.bytes as usize).sum();
             count = (2 * count).min(LOCKED_KEYS).min(1 + count * VISITED_BYTES / bytes);
         }

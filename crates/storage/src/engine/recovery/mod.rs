@@ -66,7 +66,8 @@ pub struct Segment {
     pub sizes: Sizes,
 }
 
-/// A write that a power cut left incomplete. It was never acknowledged, and is discarded.
+/// A write that a power cut left incomplete, which is discarded. It was not acknowledged, unless
+/// the disk lost its sectors after the sync, which recovery cannot distinguish from a power cut.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct TornTail {
     /// The segment file that had the incomplete write.
@@ -167,7 +168,8 @@ impl Recovered {
         let Segment { file, scan, .. } = &self.segments[&self.last];
         let failed = |name: &str, error| Error::io(directory.path(name), "mending it", &error);
         // After a failed sync, reads return cached data that the disk lacks, and another sync would
-        // not write it. So the last frame is written again.
+        // not write it. So the last intact frame is written again. The same write overwrites any
+        // torn tail with zeros.
         let mut last = vec![0; (scan.end - scan.last_begin) as usize];
         let written = file.read_at(&mut last, scan.last_begin.into()).and_then(|()| {
             last.resize(last.len() + scan.torn_bytes as usize, 0);
@@ -177,7 +179,9 @@ impl Recovered {
             file.sync()
         });
         written.map_err(|error| failed(&name, error))?;
-        // The manifest's last sync may have failed too, so rewrite its newer slot first.
+        // One slot must be valid on disk while the other is written. The manifest's last sync may
+        // have failed too, so rewrite the newer slot before the next turn overwrites the older one.
+        // But never rewrite the only valid slot, which a power cut could then destroy.
         if self.has_both_slots || is_planted!(IntactSlotRewritten) {
             let written = self.manifest.write(&*self.manifest_file);
             written.map_err(|error| failed(manifest::FILE, error))?;
