@@ -42,7 +42,11 @@ impl Proposer {
     }
 
     /// Restarts the listing if the proposer has learned of a newer configuration or garbage
-    /// collection since it began. Returns false if the listing exists and nothing newer is known.
+    /// collection since it began. Call it when an acceptor has rejected the listing as outdated.
+    ///
+    /// Returns whether that rejection is dealt with: the listing was restarted, or has already
+    /// ended. Otherwise a restart would only be rejected again, so the caller must count the
+    /// acceptor as unresponsive.
     pub(super) fn restart_listing(&mut self, id: u64, ctx: &mut Context<Self>) -> bool {
         let Some(in_flight) = self.listings.get(&id) else { return true };
         let (caller, configuration) = (self.core.caller(), self.core.configuration());

@@ -81,6 +81,7 @@ struct ListingInFlight {
     page_at: Duration,
     /// Until this time, the listing restarts if too many acceptors fail to respond.
     retries_until: Duration,
+    /// When the next such restart is due. Replies are ignored while it is set.
     retries_at: Option<Duration>,
     #[expect(dead_code, reason = "it is only held")]
     permit: Permit,
@@ -350,6 +351,9 @@ impl Proposer {
                 .get_or_insert_with(|| self.transferring_acceptors(is_large));
             match call_id {
                 CallId::Round(token) => {
+                    // `prolong` helps a round that waits for a reply from one of these acceptors.
+                    // `prolong_wait` helps a round that is backing off while a rival proposer sends
+                    // a large value, which is worthwhile only while a quorum still responds.
                     self.core.prolong(now, &token, transferring);
                     if is_large && self.hears_quorum(slow_links::MAX_CONGESTED_SILENCE) {
                         self.core.prolong_wait(now, &token);
@@ -357,6 +361,7 @@ impl Proposer {
                     events.push(Event::TimerFired { token });
                 }
                 CallId::Listing(id) => {
+                    // The transfer may be another call's, so limit the extensions for one page.
                     if let Some(listing) = self.listings.get_mut(&id)
                         && !transferring.is_empty()
                         && now < listing.page_at + MAX_TRANSFER_TIME

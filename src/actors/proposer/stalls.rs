@@ -27,6 +27,7 @@ struct Unanswered {
     /// Whether the acceptor has answered a read since the stall began.
     has_read: bool,
     /// Whether a write was sent after that read. If so, the acceptor is up and fails only writes.
+    /// The read alone does not show that: the acceptor may just have returned from an outage.
     is_selective: bool,
 }
 
@@ -65,6 +66,7 @@ impl WriteStalls {
     pub fn note_reply(&mut self, from: &AcceptorId, reply: &Reply) {
         let Some((_, owed)) = self.0.iter_mut().find(|(id, _)| id == from) else { return };
         match reply {
+            // A promise leaves the unanswered accepts, which carry values and may still be failing.
             Reply::Prepared { .. } => owed[PREPARE] = None,
             // A conflict is not the acceptor's fault, and a full acceptor is reported separately.
             Reply::Accepted | Reply::Conflict { .. } | Reply::Full => *owed = [None; 2],
