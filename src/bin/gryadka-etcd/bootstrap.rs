@@ -134,6 +134,8 @@ impl Bootstrapping<'_> {
                 if std::mem::replace(&mut count, now) < now {
                     since = Instant::now();
                 }
+                // `next` may go ahead with only a majority once no candidate has appeared for this
+                // long. It also holds an empty member back while a cluster seems to exist already.
                 let is_settled = since.elapsed() >= self.max_wait();
                 // There is no step until every known URL has been polled once.
                 let step = || seen.next(me, self.flags, began.elapsed(), is_settled);
@@ -143,6 +145,7 @@ impl Bootstrapping<'_> {
                 (self.save)(me, &members)?;
                 saved = members;
             }
+            // A member that cannot proceed may have lost its data, and belong to a running cluster.
             if matches!(step, Some(Step::Wait(_) | Step::Exit(_)))
                 && let Some(identity) = self.find_itself(me, &peer_discovery).await
             {
@@ -274,6 +277,11 @@ async fn announce_wait(inquirer: DiscoveryClient, mut waits: watch::Receiver<Opt
 }
 
 /// Polls one peer URL forever, and records what it finds in `peer_discovery`.
+///
+/// An `Unresponsive` peer may hold a cluster's data, so it keeps an empty member from
+/// bootstrapping, and `Absent` lifts that. So a peer is absent only after a definite failure: the
+/// bare connection fails, or the request fails within `max_wait`. A request that runs into its
+/// timeout of twice that proves nothing, and leaves the previous observation in place.
 async fn keep_asking(
     url: HttpUrl,
     inquirer: Rc<DiscoveryClient>,

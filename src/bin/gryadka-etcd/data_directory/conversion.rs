@@ -42,15 +42,16 @@ pub struct Contents {
 }
 
 impl Contents {
-    /// A digest on which etcd's members agree. It omits the hashes of the passwords, because each
-    /// member of etcd 3.4 salts them itself.
+    /// A digest that shows whether two members' etcd databases contradict each other. It omits the
+    /// password hashes, because each member of etcd 3.4 salts them itself.
     pub fn digest(&self) -> u64 {
         let mut auth = self.auth.clone();
         auth.users.iter_mut().for_each(|user| user.password.clear());
         xxh3_64_with_seed(&auth.encode_to_vec(), self.digests.all)
     }
 
-    /// A digest of the store's rows. Replicas must have the same hashes, or they count as corrupt.
+    /// A digest that shows whether two members' converted stores are interchangeable. It includes
+    /// the password hashes, because replicas whose rows differ in any way count as corrupt.
     fn digest_of_store(&self) -> u64 {
         xxh3_64_with_seed(&self.auth.encode_to_vec(), self.digests.all)
     }
@@ -178,6 +179,7 @@ impl Source {
         let disk = open_store(store, history.id)?;
         let mut seeding = StoreBuilder::new(disk.clone()).map_err(unwritable)?;
         let mut contents = self.copy_database(&mut seeding, progress)?;
+        // Take the database's digest now: `replay` advances `digests` to the end of etcd's log.
         let (revision, database) = (contents.revision, contents.digest());
         self.replay(&mut seeding, &mut contents.digests, bcrypt_cost)?;
         seeding.sync().map_err(unwritable)?;

@@ -45,8 +45,13 @@ const ETCD_MEMBERS_PATH: &str = "/members";
 /// a later power cut.
 const SECOND_TRY: Duration = Duration::from_mins(10);
 
-/// A file that exists from the first start with the flag until one without it. It is empty once the
-/// flag is used up.
+/// A file that exists from the first start with the flag until one without it. It has three states:
+///
+/// - Missing: the flag may act.
+/// - Not empty: a start ignored the flag because the others had a quorum. The flag may still act
+///   until the file is `SECOND_TRY` old. Further such starts leave the file alone, so that repeated
+///   restarts do not extend that time.
+/// - Empty: the flag is used up.
 fn marker(layout: &Layout) -> PathBuf {
     layout.own().join("force-new-cluster")
 }
