@@ -58,7 +58,12 @@ pub struct Overlay {
 }
 
 impl<'a> Sequence<'a> {
-    /// Returns `None` if no increment precedes `when`.
+    /// Takes the increments up to `when`, and decides what they may lack. Returns `None` if no
+    /// increment precedes `when`.
+    ///
+    /// The last one is known to be current until its last witness. The changes in the next one
+    /// happened at unknown times after that, so any of them may precede an unwitnessed `when`. That
+    /// is tolerated for v2 keys if the span is within `V2_PRECISION`, but never for users.
     pub fn choose(
         chain: &'a Chain,
         when: When,
@@ -91,7 +96,9 @@ impl<'a> Sequence<'a> {
                 witnesses().any(|it| it.last >= revision) || read(last)?.revision == revision
             }
         };
-        // Without a witness, the next increment shows what may have changed before `when`.
+        // Without a witness, the next increment shows what may have changed before `when`. If that
+        // file is missing or unreadable, anything may have. A missing one shows as a gap in the
+        // sequence numbers (`before_missing`), or as another `previous` in the increment after it.
         let doubt = match later.first() {
             _ if is_ambiguous => Doubt::Keys,
             _ if is_witnessed => Doubt::None,

@@ -84,6 +84,9 @@ pub struct ChainEvidence<'a> {
 
 impl ChainEvidence<'_> {
     /// Whether the users of the full backup `base` held at `point`, which is not before `base`.
+    ///
+    /// They did if `base` or one of its idle files is *late*, that is, from `point` or after it.
+    /// Otherwise, a late segment or the next backup must state the same version.
     pub fn held_at(&self, base: &FileName, point: Point) -> bool {
         let is_late = |file: &&FileName| match point {
             Point::Revision(revision) => file.last >= revision,
@@ -99,15 +102,20 @@ impl ChainEvidence<'_> {
             return matches!(point, Point::Time(_))
                 && self.held_at(base, Point::Revision(self.chain.last()));
         }
+        // Ask the earlier witness first: the segment, unless it was written after `next`. The later
+        // one may show a change that came after `point`. `next` is also the fallback for a segment
+        // that does not agree, which may just be unreadable.
         match segment.filter(|it| it.link().fulls() <= base.link().fulls() || next.is_none()) {
             Some(segment) if self.agrees(segment) => true,
-            // Two backups without users both say 0, whatever happened between them.
+            // Version 0 has no such fallback: a backup without users states 0, even if users were
+            // created and deleted since `base`.
             Some(_) if self.version == 0 => false,
             _ => next.is_some_and(|next| self.agrees(next)),
         }
     }
 
-    /// Whether the later backup `full`, which may be corrupt, has these users too.
+    /// Whether the later backup `full` has these users too. If it is corrupt, the first segment
+    /// with a later revision can show that instead, because the version only rises.
     pub fn held_in(&self, full: &FileName) -> bool {
         let after = self.chain.segments.iter().find(|it| it.last > full.last);
         self.agrees(full) || after.is_some_and(|it| self.agrees(it))

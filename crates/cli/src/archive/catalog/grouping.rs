@@ -106,11 +106,15 @@ fn linked_chains(files: &[FileName]) -> Vec<Chain> {
         let mut chain = Chain { segments: path.copied().collect(), ..Chain::default() };
         chain.segments.reverse();
         let revisions = chain.first().after..=tip.last;
-        // A placeholder for the segment after `tip`, so that the files after `tip` join too.
+        // A placeholder for the segment after `tip`, so that the files after `tip` join too. Its
+        // backup ID is the highest possible, so they all count as `is_known`.
         let beyond = Link { previous: tip.link().id, full: u64::MAX, ..tip.link() };
         for next in Vec::from_iter(chain.segments.iter().map(FileName::link).chain([beyond])) {
             for &file in attached.get(&next.previous).into_iter().flatten() {
-                // Skip another branch's full backup: `next` names neither it nor a later one.
+                // `file` follows the same segment as `next`, but may be on another branch. If it
+                // was written before `next` on this branch, it names the same backup as `next`, or
+                // one with a lower sequence number. Its revision must also be one that the chain's
+                // segments reach.
                 let is_known = file.link().full == next.full || file.link().fulls() < next.fulls();
                 if is_known && revisions.contains(&file.last) {
                     chain.push(*file);

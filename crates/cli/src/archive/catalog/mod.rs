@@ -131,7 +131,12 @@ impl Chain {
         self.tip().last
     }
 
-    /// The latest time at which the chain's last revision is known to have been current.
+    /// The latest time at which the chain's last revision is known to have been current: the time
+    /// of the tip, or of a later idle file or full backup at that revision.
+    ///
+    /// A full backup is dated when its download ended, which may be after the last segment. If it
+    /// is the chain's only one, it counts at any revision, so the chain does not end before it
+    /// starts.
     pub(crate) fn end_time(&self) -> Time {
         let idle = self.idle.iter().filter(|file| file.last == self.last());
         let full =
@@ -144,7 +149,9 @@ impl Chain {
         self.segments.windows(2).find(|pair| pair[1].after < pair[0].last)
     }
 
-    /// Whether this chain and `later` are from different archives, or branches of one timeline.
+    /// Whether this chain and `later` are from different archives, or branches of one timeline. Two
+    /// chains of one timeline are branches if their revisions overlap or meet. Otherwise the files
+    /// between them are just missing.
     pub(crate) fn conflicts_with(&self, later: &Chain) -> bool {
         self.history() != later.history()
             || self.timeline() == later.timeline() && later.first().after <= self.last()
@@ -155,7 +162,9 @@ impl Chain {
         self.segments.iter().filter(move |it| after < last && it.last > after && it.after < last)
     }
 
-    /// The files that were written after the last full backup, in a safe order for deletion.
+    /// The files that were written after the last full backup and have a later revision, or all
+    /// files if there is no full backup. Increments and segments are listed newest first, so that
+    /// deleting them in this order never leaves a gap among them.
     pub(crate) fn after_last_full(&self) -> Vec<FileName> {
         let full = self.fulls.last();
         let is_after = |it: &&FileName| {
@@ -171,7 +180,8 @@ impl Chain {
         !is_same_cluster || next.last < self.last()
     }
 
-    /// The backups whose successor is missing, as shown by a gap in their sequence numbers.
+    /// The backups whose successor is missing, as shown by a gap in their sequence numbers. The
+    /// last backup's successor is missing if any file's link has a higher number.
     pub(crate) fn before_missing(&self) -> Vec<&FileName> {
         let backups = self.backups();
         let numbers = backups.iter().skip(1).map(|it| it.link().fulls());

@@ -124,7 +124,9 @@ impl<'a> Chooser<'a, '_> {
         let (newest, others) = self.chains.split_last().ok_or(NoChoice::NoLatest)?;
         let choice = Choice::at(newest, newest.last()).ok_or(NoChoice::NoLatest)?;
         // Fail if another chain may hold later data, so that a cluster that has restarted empty
-        // does not hide the data of its predecessor.
+        // does not hide the data of its predecessor. The newest chain is trusted only if it has v3
+        // data, and every other chain is an earlier part of the same history: it has no higher
+        // revision, does not end later, and is neither a branch nor from another archive.
         let is_hidden = |other: &Chain| {
             newest.last() == 0
                 || other.last() > newest.last()
@@ -170,8 +172,10 @@ impl<'a> Chooser<'a, '_> {
     /// file shows that the base was still the newest at `time`.
     fn in_chain(&self, chain: &'a Chain, time: Time) -> Result<Choice<'a>, NoChoice> {
         let RevisionAtTime { mut revision, after, .. } = self.place(chain, time)?;
+        // `after` is the first timestamp after `time`. A change may be dated by its arrival, up to
+        // `MAX_LAG` late, and so after the first full backup that already contains it. `revision`
+        // would then be below that backup's, from where nothing can be restored.
         if after.is_some_and(|mark| mark.time_ms <= time.plus(MAX_LAG).0) {
-            // The first full backup may be dated earlier than the last changes that it contains.
             revision = revision.max(chain.fulls[0].last);
         }
         let mut choice = Choice::at(chain, revision).ok_or(NoChoice::NoTime(time))?;
@@ -180,6 +184,8 @@ impl<'a> Chooser<'a, '_> {
         choice.is_base_uncertain = is_ambiguous && count < choice.bases.len();
         choice.bases = &choice.bases[..count.clamp(1, choice.bases.len())];
         let base = choice.base();
+        // A file from `time` or later that still names the base shows that no other backup came in
+        // between.
         let is_proof =
             |it: &FileName| it.link().full == base.link().full && time <= it.time.rounded_up();
         choice.is_base_uncertain |=
@@ -188,8 +194,10 @@ impl<'a> Chooser<'a, '_> {
         Ok(choice)
     }
 
-    /// Finds the revision that was current at `time`. It reads only the segments around that time,
-    /// and uses the times in the file names for the others.
+    /// Finds the revision that was current at `time`. A segment's name has the time of its last
+    /// change, so `time` falls into the first segment that is dated later. Only that segment and
+    /// the one before it are read. Each other segment gives a single mark, with the time in its
+    /// name.
     fn place(&self, chain: &Chain, time: Time) -> Result<RevisionAtTime, NoChoice> {
         let mut search = Search::new(time);
         let is_later = |at: usize| chain.segments.get(at).is_none_or(|it| it.time > time);
@@ -197,6 +205,8 @@ impl<'a> Chooser<'a, '_> {
             let mut marks = vec![TimeMark { revision: name.after + 1, time_ms: name.time.0 }];
             if is_later(at) && (at == 0 || !is_later(at - 1)) {
                 let times = (self.times_of)(name)?;
+                // The changes happened at unknown times after `since`, so a `time` that is clearly
+                // after `since` cannot be placed among them.
                 if times.late_since.is_some_and(|since| time.minus(MAX_LAG) > since) {
                     return Err(NoChoice::NotFollowing(time));
                 }

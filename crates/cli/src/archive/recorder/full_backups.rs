@@ -38,8 +38,12 @@ const BACKLOG_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(50);
 
 impl Follower<'_> {
-    /// Takes each full backup when it is due. A failure ends the session only if the timeline has
-    /// no full backup yet.
+    /// Takes each full backup when it is due, which is immediately if the timeline has none.
+    ///
+    /// If the timeline has none, a failure ends the session, and the next session waits out
+    /// `FIRST_FULL_PAUSE`. Otherwise the changes are still being archived, so a failure is only a
+    /// warning, and the retry waits for `HOUSEKEEPING`. The loop also wakes at that interval to
+    /// delete expired files.
     pub(super) async fn take_fulls(&self, recording: &Recording<'_>) -> Result<Infallible, Stop> {
         loop {
             self.clock.refresh().await;
@@ -49,7 +53,8 @@ impl Follower<'_> {
             };
             if recording.is_restorable() && self.stuck.get().is_some() && !recording.has_advanced()
             {
-                // Postpone the full backup, which would take the disk space that the changes need.
+                // The disk has rejected writes, and this session has archived nothing yet. Postpone
+                // the full backup, which would take the disk space that the changes need.
                 wait = wait.max(RETRY_AFTER);
             }
             if wait.is_zero()
@@ -107,8 +112,12 @@ impl Follower<'_> {
         warn(format!("saved {}", self.directory.path(name).display()));
     }
 
-    /// Starts a new timeline if a full backup fits where the changes do not. Returns whether it
-    /// did.
+    /// Gives up the changes that do not fit on the disk, and starts a new timeline with a full
+    /// backup instead. Returns whether it did.
+    ///
+    /// That leaves a gap in the archive, so the disk must have rejected writes for `patience`
+    /// first. In a restorable timeline, the last unsuccessful full backup must also be that long
+    /// ago.
     pub(super) async fn skip_backlog(&self, recording: &Recording<'_>) -> bool {
         let patience = BACKLOG_TIMEOUT.min(self.retention.keep);
         if self.stuck_for() < patience
@@ -127,8 +136,9 @@ impl Follower<'_> {
         started.is_ok()
     }
 
-    /// Starts a new timeline with a full backup. If that fails and the newest files have expired,
-    /// it deletes them to make room.
+    /// Starts a new timeline with a full backup. If that fails, and even the end of the newest
+    /// chain has expired, it makes room by deleting the changes after that chain's last full
+    /// backup. It does so only if they take at least as much space as the new backup.
     async fn start_timeline(&self, recording: &Recording<'_>) -> Result<(), ControlError> {
         let chain = self.prune()?;
         let direct = async {
@@ -158,6 +168,7 @@ impl Follower<'_> {
     pub(super) async fn without_v3(&self, cluster: &ClusterHandle) -> Result<(), Stop> {
         self.clock.refresh().await;
         let newest = self.prune()?;
+        // Only a chain without v3 data can be continued. Without one, a backup is due now.
         let chain = newest.as_ref().filter(|chain| chain.last() == 0);
         let wait = self.health.until_full().min(HOUSEKEEPING);
         if chain.is_none() {
@@ -180,6 +191,7 @@ impl Follower<'_> {
         if revision > 0 {
             return Err(Stop::Broken("the cluster now has v3 data".into()));
         }
+        // The backup starts a new timeline if the chain's last backup has another cluster ID.
         let is_same = |chain: &&Chain| {
             let origin = origin(&self.directory, chain.tip()).ok();
             origin.is_none_or(|it| parse_id(it.cluster_id) == cluster_id)

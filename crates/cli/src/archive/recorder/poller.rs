@@ -38,7 +38,8 @@ pub struct Poller<'a> {
     node: Operator,
     /// `None` until the timeline has a full backup.
     pub tracker: Option<Tracker>,
-    /// Whether the node's events are known to continue the archive. A rollback reuses indices.
+    /// Whether the node's events are known to continue the archive. A rollback reuses indices, so a
+    /// tracker that was read from the archive's files cannot take events in its first poll.
     has_same_history: bool,
     /// When the last successful poll began.
     pub polled: Option<Instant>,
@@ -68,6 +69,8 @@ impl<'a> Poller<'a> {
         }
         let has_users = users_version.is_some() && users_version != tracker.users_version;
         tracker.is_due |= has_users || index > tracker.index;
+        // Events have no users, so changed users always need a listing. A higher index needs one
+        // only if the events do not suffice.
         if has_users || index > tracker.index && !self.replay(&mut tracker, index).await? {
             sleep_until(self.next_listing).await;
             let (started, listing) = (Instant::now(), self.list(cluster_id).await?);
@@ -177,7 +180,9 @@ pub fn track_full(path: &Path) -> Result<Tracker, ControlError> {
 /// Reads what a chain has of the v2 keys and users; `None` if it has no full backup. It blocks.
 pub fn track_chain(directory: &Directory, chain: &Chain) -> Result<Option<Tracker>, ControlError> {
     let backups = chain.backups();
-    // Start at the last full backup that an increment follows, if there is such a backup.
+    // The next increment must apply to the last increment, and to each full backup after that. So
+    // start at the full backup before the last increment, and let `note_full` record where the
+    // later ones differ. Without any increment, start at the last full backup.
     let end = backups.iter().rposition(|it| !it.is_full()).unwrap_or(backups.len());
     let Some(start) = backups[..end].iter().rposition(|it| it.is_full()) else { return Ok(None) };
     let mut tracker = track_full(&directory.path(backups[start]))?;

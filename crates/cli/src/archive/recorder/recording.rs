@@ -121,6 +121,7 @@ impl<'a> Recording<'a> {
         self.is_confirmed.get() && self.revision() >= revision
     }
 
+    /// Whether this recording has written a segment, an increment or a full backup.
     pub(crate) fn has_advanced(&self) -> bool {
         let (head, start) = (self.head.get(), self.start.head);
         head.revision > start.revision || head.link.full != start.link.full
@@ -157,6 +158,8 @@ impl<'a> Recording<'a> {
             Some(tracker) => tracker.note_full(full.tracker),
             untracked => *untracked = Some(full.tracker),
         }
+        // An increment must follow each full backup, so no earlier poll covers the next
+        // `add_increment`.
         poller.polled = None;
         self.is_restorable.set(true);
         Ok(name)
@@ -205,6 +208,7 @@ impl<'a> Recording<'a> {
     /// Writes segments until an error occurs. The next session rereads any unwritten changes.
     /// `complete` is the time up to which the archive was last known to have every change.
     pub async fn record(&self, complete: Time) -> Result<Infallible, Stop> {
+        // The changes up to this revision were made before the watch began.
         let missed = self.current_revision().await?;
         self.start.compare(&self.bulk.clone().with_timeout(PAGE_TIMEOUT)).await?;
         // Start at the last archived revision, to check that the cluster still has the same one.
@@ -271,10 +275,13 @@ impl<'a> Recording<'a> {
         }
     }
 
-    /// Measures the lag, and detects a node that hangs or is partitioned. The local `goal` holds a
-    /// time and the cluster's revision at that time. Once the archive has that revision, it is
-    /// complete up to that time. If it is not reached and no data arrives for `EVENT_TIMEOUT`, the
-    /// watch has stalled. While the archive is current, this writes idle files, ever more rarely.
+    /// Measures the lag, detects a node that hangs or is partitioned, and writes idle files.
+    ///
+    /// The local `goal` holds a time and the cluster's revision at that time. Once the archive has
+    /// that revision, it is complete up to that time. A goal stays until it is reached, because a
+    /// busy cluster is always ahead of the archive. If it is not reached and no data arrives for
+    /// `EVENT_TIMEOUT`, the watch has stalled. At the end of a pass, `goal` is `None` only if the
+    /// archive has caught up.
     pub async fn check(&self, health: &ArchiveHealth) -> Result<Infallible, Stop> {
         let mut goal = None;
         let mut progressed = Instant::now();
@@ -321,12 +328,16 @@ impl<'a> Recording<'a> {
             if has_increment {
                 changed = Instant::now();
             }
+            // An idle file claims that the archive was complete and restorable at its time. Only
+            // then does `asked` become a candidate (`idle_at`). Otherwise the wait for one starts
+            // again.
             if goal.is_some() || !self.is_restorable() {
                 changed = Instant::now();
                 noted = changed;
             } else {
                 self.idle_at.set(Some(asked));
             }
+            // The longer nothing changes, the more rarely the candidate is written.
             if noted.elapsed()
                 >= (changed.elapsed() / 4).clamp(MIN_IDLE_INTERVAL, MAX_IDLE_INTERVAL)
             {

@@ -13,7 +13,9 @@ use kv::Key;
 
 use crate::archive::increments::{NodeName, name_of};
 
-/// Stands for the hash of a node on which a full backup and the increments before it disagree.
+/// Stands for the hash of a node on which a full backup and the increments before it disagree. It
+/// differs from the node's real hash, so `compare` puts the node, or its removal, into the next
+/// increment.
 const DISPUTED: u64 = 0;
 
 #[derive(Default)]
@@ -50,8 +52,10 @@ impl Tracker {
         self.nodes.insert(name_of(item), hash(item));
     }
 
-    /// Notes a full backup, which may be older or newer than the last increment. The next increment
-    /// then has everything on which they disagree, so that it fits both.
+    /// Notes a full backup, which may be older or newer than the last increment. A restore may
+    /// apply the next increment to either, so that increment must have everything on which they
+    /// disagree. Differing nodes become `DISPUTED`, the index falls to the lower of the two, and a
+    /// differing version of the users is forgotten, which makes the poller read them again.
     pub fn note_full(&mut self, mut full: Tracker) {
         for (name, known) in &mut self.nodes {
             if full.nodes.remove(name) != Some(*known) {
@@ -77,6 +81,7 @@ impl Tracker {
     pub fn replay(&mut self, events: Vec<Change>, goal: u64) -> bool {
         let mut is_whole = !self.has_disputes;
         for event in events {
+            // Each event raises the index by one, so a jump means that events are missing.
             is_whole &= event.item.modified_index == self.index + 1;
             self.index = event.item.modified_index;
             let (is_key, path) = name_of(&event.item);
@@ -85,9 +90,10 @@ impl Tracker {
                     .into_iter()
                     .for_each(|it| self.remove(it));
             }
-            // No event reports that a key and a directory replace each other, or whether an emptied
-            // directory stays.
+            // No event reports that a key and a directory of the same path replace each other.
             is_whole &= !self.nodes.contains_key(&(!is_key, path.clone()));
+            // Nor does one report whether a directory stays once its last entry is removed. So the
+            // parent must still have contents, or be tracked as a node itself.
             let parent = path.as_str().rsplit_once('/').filter(|_| event.is_removal);
             self.apply(event);
             is_whole &= parent
