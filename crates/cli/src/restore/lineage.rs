@@ -50,9 +50,12 @@ pub async fn is_own(
         Some(SNAPSHOT_ID) => history.oldest() <= plan.saved_revision,
         _ => has_same_id(plan, target).await.ok_or_else(unread_id)?,
     };
+    // A history that has not reached what the backup's clients may have seen is not theirs.
     if !is_identified || highest_seen(plan, bump) > history.revision {
         return Ok(false);
     }
+    // If the backup's revision is compacted, compare with the oldest readable one. That checks only
+    // what cannot have changed in between.
     let revision = plan.saved_revision.max(history.oldest());
     let mut is_contradicted = false;
     let mut nodes = connect_v3(target).await?;
@@ -70,7 +73,9 @@ pub fn contradicts(
     (revision, found): (i64, Option<&KeyValue>),
 ) -> bool {
     match found {
+        // At a later revision, a missing key may just have been deleted.
         None => saved.is_some() && revision == saved_revision,
+        // The key has not changed since `saved_revision`, so the backup must have exactly this.
         Some(found) if found.mod_revision <= saved_revision => saved != Some(found),
         // The key existed at `saved_revision`, so the backup must have the same create revision.
         Some(found) if found.create_revision <= saved_revision => {

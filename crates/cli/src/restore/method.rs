@@ -93,18 +93,23 @@ impl Method {
         merge: Option<Merge>,
         bump: Option<u64>,
     ) -> Result<(Method, History), ControlError> {
+        // No history is kept if no past revision is readable, or if the cluster awaits a restore.
         let Some(history) = status.history().filter(|_| !status.awaited) else {
             return Ok((Method::Hold, History::Goes));
         };
         let (is_merge, has_v3) = (merge.is_some(), plan.revision > 0);
         // Merging plain key lines counts as a partial restore, so their origin is not checked.
         let is_part = input.are_lines && is_merge;
+        // Even a merge discards a foreign history, and takes a hold to do so.
         if has_v3 && !is_part && !lineage::is_own(input, plan, target, history, bump).await? {
             return Ok((Method::Hold, History::Goes));
         }
+        // From here on, the history stays. A merge then blocks no clients, unless the backup has
+        // users or leases.
         if is_merge && !plan.needs_hold() {
             return Ok((Method::Online, History::Stays));
         }
+        // For a backup without v3 data, `Goes` compacts nothing: there is no revision to restore.
         Ok((Method::Hold, if has_v3 { History::Stays } else { History::Goes }))
     }
 }

@@ -126,7 +126,10 @@ struct Restore<'a> {
 }
 
 impl Restore<'_> {
-    /// Whether existing keys with a TTL or a lease, which may be locks, are left as they are.
+    /// Whether existing keys with a TTL or a lease, which may be locks, are left as they are. That
+    /// is the default wherever a restore overwrites keys while clients are served. It does not
+    /// apply to a hold, whose cluster was empty, nor to `--merge keep` or a key-by-key restore
+    /// without a merge, which overwrite nothing.
     fn keeps_expiring(&self) -> bool {
         !self.method.holds_clients()
             && self.options.merge != Some(Merge::Keep)
@@ -142,6 +145,8 @@ impl Restore<'_> {
         }
         if self.history == History::Goes {
             let seen = lineage::highest_seen(&self.plan, self.options.bump.map(Bump::count));
+            // In this range, the bump alone keeps the backup from counting as the cluster's own
+            // (`lineage::is_own`).
             let why = if (self.plan.revision..seen).contains(&history.revision) {
                 let is_exact = matches!(self.options.bump, Some(Bump::Exactly(_)));
                 let flag = if is_exact { "--exact-bump" } else { "--bump-index" };
@@ -173,6 +178,8 @@ impl Restore<'_> {
             Method::Hold | Method::Online => {
                 let is_empty =
                     *method == Method::Hold || status.as_ref().is_some_and(|it| it.empty);
+                // Advise a compaction only where it still helps: before a whole restore into an
+                // empty cluster, which then has no history to keep.
                 plan.without_leases(options.is_dry_run && is_empty && !plan.is_partial());
             }
         }
@@ -238,9 +245,16 @@ impl Restore<'_> {
         Ok(capacity.extent())
     }
 
-    /// Saves the last values of deleted v3 keys to a file, because only the history has them. A
-    /// failure ends the restore, unless the whole history stays. If the restore compacts the
-    /// history, returns the `DeletedKeys`, with which `hold::begin` saves any later deletions.
+    /// Saves the last values of deleted v3 keys to a file, because only the history has them.
+    ///
+    /// - If the history is at risk, because the restore compacts it or it may not fit, all deleted
+    ///   keys are saved, and a failure ends the restore.
+    /// - If a hold restores the cluster's own backup and the whole history stays, only the keys
+    ///   that were deleted after the backup are saved, and a failure is only a note.
+    /// - Otherwise nothing is saved. A resumed restore mostly relies on the earlier run's files.
+    ///
+    /// If the restore compacts the history, returns the `DeletedKeys`, with which `hold::begin`
+    /// saves any later deletions.
     async fn save_deleted(&self, extent: Extent) -> Result<Option<DeletedKeys>, ControlError> {
         let digest = self.plan.origin.digest;
         let compacts = self.history == History::Goes && self.plan.revision > 0;
@@ -278,7 +292,10 @@ impl Restore<'_> {
         let RestoreOptions { merge, bump, .. } = self.options;
         // In a merge of v3 keys, they get new revisions.
         let merges_v3 = self.history == History::Stays && self.plan.revision > 0;
-        // Plain key lines have no cluster ID, so a merge assumes that they are from this cluster.
+        // For the cluster's own backup, the revision may need no raise, and a rejected raise of the
+        // index is only a warning. Plain key lines have no cluster ID, so a merge assumes that they
+        // are from this cluster. A hold keeps the history only after `Method::choose` has checked
+        // the backup's origin.
         let is_same_cluster = (input.are_lines && merge.is_some())
             || (self.method.holds_clients() && self.history == History::Stays)
             || match lineage::has_same_id(&self.plan, self.target).await {
@@ -292,6 +309,7 @@ impl Restore<'_> {
             );
         }
         if let Some(merges) = self.status.as_ref().and_then(|it| it.merges).filter(|_| merges_v3) {
+            // From here on, a revision of 0 also means that the cluster's revision needs no raise.
             self.plan.revision = merge_floor(self.plan.revision, merges, is_same_cluster, bump)?;
         }
         let floors = self.choose_floors().await?;

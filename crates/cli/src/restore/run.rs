@@ -3,6 +3,10 @@
 //!
 //! A restore into an empty cluster also takes a *hold*: the cluster rejects client requests until
 //! the restore is finished or aborted. The hold's ID identifies the backup that is being restored.
+//!
+//! Each `RestoreStep` is a compare-and-set on the mark, and the response has the cluster's mark
+//! afterwards. The step has succeeded if that equals its `target()`. The mark only rises, so a step
+//! is safe to repeat, and has no effect if a hung node delivers it after another step.
 
 use std::num::NonZeroU32;
 
@@ -71,7 +75,8 @@ impl Run {
         let mut mark = self.mark;
         // An attempt fails only if another process has changed the mark meanwhile.
         for _ in 0..3 {
-            // Take over with a new run, and finish that. `target()` is the mark after a step.
+            // Take over with a new run, and finish that. A stuck start names the old mark, and so
+            // can no longer apply.
             let run = self.make(RestoreStep::supersede(mark)).await?;
             let finish = RestoreStep::Finish { run };
             if run == RestoreStep::supersede(mark).target() {
@@ -88,11 +93,16 @@ impl Run {
 
     /// Sends a batch to the nodes in turn, until one takes it or there is no progress for too long.
     /// With `keep`, existing keys are not overwritten.
+    ///
+    /// An attempt whose outcome is unknown could still be applied later, over a newer write. So the
+    /// mark is changed before the batch is sent again (`abandon_attempt`).
     pub(crate) async fn load(&mut self, keep: bool, lines: Bytes) -> Result<Value, ControlError> {
         let (target, mut is_unknown) = (self.target.clone(), false);
         let send = async |node: &Node| {
             if is_unknown {
                 if let Err(error) = self.abandon_attempt().await {
+                    // An inner error ends the retries. Only an outer one makes `ask_any` try
+                    // another node.
                     return Ok(Err(error));
                 }
                 is_unknown = false;
@@ -155,6 +165,8 @@ impl Run {
         };
         match self.target.ask_any(RETRY_TIMEOUT, may_pass, post).await {
             Ok(response) => Ok(response),
+            // The earlier attempt has finished the run. Report a mark without a hold, which is all
+            // that `finish` checks.
             Err(error) if self.ends_own_access && may_be_made && is_denied(&error) => {
                 Ok(json!({ "mark": RestoreMark::default() }))
             }
