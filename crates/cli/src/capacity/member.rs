@@ -34,7 +34,12 @@ impl Member {
         None
     }
 
-    /// Returns the bytes that are free under a limit, and the bytes that the writes need.
+    /// Returns the bytes that are available under a limit, and the bytes that the writes need;
+    /// `None` if the member reports no such limit.
+    ///
+    /// With `fit`, all history can be discarded, so it counts as available, and only the growth of
+    /// the live data must fit. Without it, replaced values stay, so all that is written must fit
+    /// into the free space.
     fn balance(
         &self,
         resource: Resource,
@@ -69,7 +74,9 @@ impl Member {
 
     /// A revert reads its keys from a past revision, which must stay in the history while it
     /// writes. Explains why the writes would make `fit` discard that revision, if they would.
-    /// `since` is the size of the changes after it.
+    ///
+    /// History is discarded oldest first. So the revision stays only if `fit` keeps all the history
+    /// that the changes after it have made (`since`), plus the history that the writes add.
     pub(crate) fn pushes_out(&self, growth: Growth, since: Growth) -> Option<String> {
         for resource in Resource::ALL {
             let Some(kept) = self.kept_after(growth, resource) else { continue };
@@ -90,7 +97,9 @@ impl Member {
         None
     }
 
-    /// How much history `fit` keeps after the writes; `None` if it keeps all.
+    /// How much history `fit` keeps after the writes; `None` if it keeps all. The *budget* is the
+    /// history that the limit allows alongside the live data. Once the history exceeds it, a
+    /// compaction keeps slightly less than the budget (`kept_bytes`).
     fn kept_after(&self, growth: Growth, resource: Resource) -> Option<u64> {
         let (usage, change) = (self.usage(resource), growth.of(resource));
         let limit = usage.limit?;

@@ -37,7 +37,8 @@ use crate::error::ControlError;
 use crate::error::login::is_denied;
 
 pub(crate) const RETRY_AFTER: Duration = Duration::from_millis(100);
-/// The default request timeout. It is longer than a node spends on any one request.
+/// The timeout of one attempt in `ClusterHandle::request`, and the default of `Timeouts::request`.
+/// It is longer than a node spends on any one request.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a node may send no data before a transfer of keys fails.
 pub(crate) const STALL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -47,9 +48,11 @@ const OTHER_CLUSTER: &str = "OtherCluster";
 
 #[derive(Clone, Copy)]
 pub struct Timeouts {
-    /// How long the initial check of the cluster ID waits for a node.
+    /// How long the initial check of the cluster ID waits for a node. It is also passed to
+    /// `Node::observe`, which sets no timeout: it only uses `dial` to tell a hang from a quick
+    /// failure.
     pub dial: Duration,
-    /// How long a request is retried.
+    /// How long a request is retried, over all nodes.
     pub request: Duration,
 }
 
@@ -224,12 +227,13 @@ impl ClusterHandle {
         node.observe(self.timeouts.dial, identified).await
     }
 
-    /// The timeout for checking one node. It is at least `dial`, so that a slow node is usable.
+    /// The timeout for checking one node before a request (`verify`): its share of the request
+    /// timeout, but at least `dial`, so that a slow node is usable.
     fn probe_timeout(&self) -> Duration {
         self.share_of(self.timeouts.request).max(self.timeouts.dial)
     }
 
-    /// How much of `timeout` one node may take, so that there is time left for others.
+    /// How much of `timeout` one node may take, so that up to three nodes get a turn.
     pub(crate) fn share_of(&self, timeout: Duration) -> Duration {
         timeout / self.nodes.len().clamp(1, 3) as u32
     }
@@ -316,7 +320,9 @@ impl ClusterHandle {
         }
     }
 
-    /// Sends a request that is safe to repeat: a POST if it has a body, and a GET otherwise.
+    /// Sends a request that is safe to repeat: a POST if it has a body, and a GET otherwise. If it
+    /// fails and any attempt of a POST may have taken effect, the error says so, even if a later
+    /// attempt was rejected.
     pub(crate) async fn request(
         &self,
         path: &str,

@@ -161,6 +161,10 @@ fn v2_pair(item: Item) -> KeyValue {
 }
 
 /// Opens the v3 keyspaces, and adds the v2 keys of files to the sorters.
+///
+/// Without a `revision`, a cluster is opened at the revision of the side `other`, or at its latest
+/// if that is lower or no `other` is passed. So a file, whose revision is fixed, is opened first.
+/// Two clusters are each opened at their latest, and A is then reopened if it was behind B.
 async fn open_both(
     [a, b]: &[Operand; 2],
     prefix: &Bytes,

@@ -163,7 +163,9 @@ fn has_done(tried: &AttemptedSteps, step: &Step) -> bool {
     tried.get(step) == Some(&true)
 }
 
-/// Decides what the hook after an installation, an upgrade or a rollback does next.
+/// Decides what the hook after an installation, an upgrade or a rollback does next. The first stage
+/// that returns a step wins, so a stage that waits blocks all later ones. The stages after
+/// `await_quorum` can therefore rely on the list of members.
 pub fn next_step(wanted: &DesiredState, facts: &Facts, tried: &AttemptedSteps) -> Step {
     let applies_users = wanted.kind.is_raft && wanted.kind.has_users;
     checks::check_pods(wanted, facts)
@@ -188,6 +190,9 @@ pub fn next_step(wanted: &DesiredState, facts: &Facts, tried: &AttemptedSteps) -
         .unwrap_or(Step::Done)
 }
 
+/// Brings the StatefulSet to `target`: the wanted count, or more while a member needs a higher pod.
+/// It shrinks only if a quorum has confirmed the members and no rescan is pending, so that no pod
+/// is deleted whose data the cluster may still need.
 fn scale(wanted: &DesiredState, facts: &Facts) -> Option<Step> {
     let (members, target) = (&facts.members, wanted.replicas.max(facts.needed_replicas()));
     // If a deployment tool has scaled down past some members' pods, recreate those pods, unless the
@@ -251,6 +256,10 @@ fn add(wanted: &DesiredState, facts: &Facts, tried: &AttemptedSteps) -> Option<S
     let (members, is_raft) = (&facts.members, wanted.kind.is_raft);
     let wait = |n, why| Some(Step::Wait(format!("{}-{n} {why}", wanted.name)));
     let is_behind = |n: &&Ordinal| has_done(tried, &Step::Add(**n)) && !facts.pod(**n).is_healthy;
+    // An addition is unfinished while its member is unsettled, or while a pod that this hook has
+    // added is unhealthy. An unsettled acceptor is in only one of CASPaxos's two lists, and
+    // repeating `Add` completes that. In the other cases the hook can only wait. A pod that it has
+    // updated since is left to `update`, which has its own wait.
     match (members.unsettled.first(), members.all.iter().find(is_behind)) {
         (Some(n), _) if !is_raft => return Some(Step::Add(*n)),
         (Some(n), _) | (_, Some(n)) if !is_updated(tried, *n) => {

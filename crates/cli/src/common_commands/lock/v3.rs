@@ -4,7 +4,9 @@
 //! the lock. Its creation revision is the fencing token. The contender chooses the lease's ID, so
 //! every request is safe to repeat at another node.
 //!
-//! A contender may also take a lock of the same name in the v2 keyspace (`named.rs`).
+//! A contender may also take a lock of the same name in the v2 keyspace (`named.rs`). Its `Queue`
+//! is then `Contenders`, so it waits only for keys of the form `NAME/LEASE`. With `AllKeys`, any
+//! older key under `NAME/` blocks it, as in etcd's recipes.
 
 use std::cell::Cell;
 use std::ops::Range;
@@ -178,6 +180,8 @@ impl<'a> V3Lock<'a> {
         self.lease_keeper = LeaseKeeper::default();
         let (claim, had_key) = (&self.claim, Cell::new(false));
         let revoke = async |client: &Client| {
+            // `had_key` outlasts retries, because an attempt whose response was lost may have
+            // deleted the key already.
             had_key.set(had_key.get() || claim.read_token(client).await?.is_some());
             match client.call(LeaseRevokeRequest { id: claim.lease_id }).await {
                 Err(status) if status.code() != Code::NotFound => Err(status),
@@ -240,6 +244,7 @@ pub async fn observe(cluster: &ClusterHandle, name: String, is_v3: bool) -> Resu
             match first_key(&mut nodes, &name, None, queue).await {
                 Ok((key, read_at)) => {
                     let is_all = queue == Queue::AllKeys;
+                    // Hide a contender that also takes the v2 lock: it leads only once it has that.
                     let key = key.filter(|it| is_all || !ALSO_V2.contains(&it.lease));
                     leader = key.map(|it| format!("{}\t{}", it.create_revision, text(&it.value)));
                     revision = Some(read_at);
@@ -267,7 +272,11 @@ pub async fn observe(cluster: &ClusterHandle, name: String, is_v3: bool) -> Resu
     }
 }
 
-/// Reads the queue's oldest key, or the newest key created before `before`, and the revision.
+/// Reads the queue's oldest key, which holds the lock. With `before`, a contender's token, it reads
+/// the key just ahead of that contender instead. Also returns the revision of the read.
+///
+/// The first request asks for one key. If that key is not in the queue, the search pages on by
+/// creation revision.
 async fn first_key(
     nodes: &mut Nodes,
     name: &str,
@@ -290,7 +299,8 @@ async fn first_key(
     loop {
         let page = nodes.try_read(&request).await?;
         match (page.kvs.iter().find(is_queued), page.kvs.last()) {
-            // A contender's key is the only one that its revision creates, so none is skipped.
+            // The next page skips the rest of the revision that created `last`. That misses no
+            // contender, because a contender's key is the only one that its revision creates.
             (None, Some(last)) if before.is_some() => {
                 request.max_create_revision = last.create_revision - 1;
             }

@@ -57,7 +57,9 @@ pub fn counts_dead_node(statuses: &[Report]) -> bool {
     let Some(Redundancy { members, .. }) = cluster_view(statuses) else { return false };
     let live = statuses.iter().filter(|status| !is_dead(status)).count();
     let missed = problems(statuses).len();
-    // The view has fewer failures than there are dead nodes, and more serving than live nodes.
+    // Nodes cannot always be matched to members, so compare counts: the view has fewer failed
+    // members than there are dead nodes, and more serving members than live nodes. Either alone
+    // proves nothing, because a dead node may not be a member, and a member may not be queried.
     missed < statuses.len() - live && live < members.len() - missed
 }
 
@@ -114,7 +116,9 @@ pub fn why_writes_fail(statuses: &[Report], has_waited: bool) -> Option<String> 
     let fault = statuses.iter().find_map(|it| {
         Some(format!("{}: {}", it.node, it.status.health.as_ref()?.lack_of_space()?.message))
     });
-    // When used as a health check of one node, the command must pass while that node serves.
+    // When used as a health check of one node, the command must pass while that node serves. So its
+    // full disk or memory counts only if its own health report has a lack of space as a fault, or
+    // if there is no such report.
     let serves = matches!(statuses, [only] if only.status.health.is_some() && fault.is_none());
     match has_waited {
         true => corruption(statuses),
@@ -186,6 +190,8 @@ fn redundancy(statuses: &[Report]) -> Option<Vec<String>> {
     // Subtract members that respond but report no quorum themselves, as when their disks stall.
     let counted = members.iter().filter(|(_, member)| spare >= 0 && member.problem.is_none());
     let idle = counted.filter(|(id, _)| reports_no_quorum(statuses, id)).count();
+    // A negative tolerance means that too few members take writes. Full members still serve reads,
+    // so if only they are missing, the cluster has a quorum (`lacks_quorum` is false).
     let verdict = match spare - idle as i64 {
         ..0 if view.lacks_quorum() || idle > 0 => "no quorum".to_owned(),
         ..0 => "too many are full, so new data is rejected".to_owned(),

@@ -92,10 +92,11 @@ pub(crate) async fn scan_prefix(
                 warn(format!("warning: if {url} stores v2 keys, they are left out"));
                 return Ok(());
             }
-            // A *misfit* is a path that cannot exist, such as one below a key, so nothing matches.
             Err(error) if !is_v2_off(&error) && !is_misfit(&error) => {
                 return Err(unread(failed(error).to_string()));
             }
+            // The remaining errors mean that nothing matches: the v2 API is off, or the path cannot
+            // exist (a *misfit*), such as one below a key.
             Ok(None) | Err(_) => return Ok(()),
         };
         let items = scan.items(entries).await.map_err(|error| unread(error.to_string()))?;

@@ -66,6 +66,8 @@ impl Search {
     /// Returns the revision that was current at `self.time`, or the candidates if a wrong clock
     /// makes it ambiguous. `last` is the newest revision; the last mark applies up to it.
     pub fn finish(self, last: i64, now: Time) -> Result<RevisionAtTime, Ambiguous> {
+        // The marks before `low` precede the time, and those from `high` on follow it. Any marks in
+        // between could be on either side, and make the result ambiguous.
         let low = self.count_certainly_before(now);
         let high = self.first_certainly_after(now).max(low);
         let Search { time, marks } = self;
@@ -85,6 +87,11 @@ impl Search {
     }
 
     /// How many leading marks are at or before `self.time`, no matter which clock was wrong.
+    ///
+    /// A mark proves that for itself and all earlier marks if two things hold. No mark up to it is
+    /// dated after the time. And it is not more than `TOLERANCE_MS` behind the latest of them,
+    /// since its clock might then be behind. Marks that were certainly ahead (see the module's
+    /// exception) are left out of both tests.
     fn count_certainly_before(&self, now: Time) -> usize {
         // For each mark, the largest forward step of the time from there until `now`.
         let mut later_jumps_ms = vec![0; self.marks.len() + 1];
@@ -97,7 +104,8 @@ impl Search {
         let mut count = 0;
         for (at, mark) in self.marks.iter().enumerate() {
             let fall_ms = previous_ms.saturating_sub(mark.time_ms);
-            // No later jump makes up for this fall, so the earlier marks were ahead: ignore them.
+            // If this clock were behind, a later jump would make up for the fall, give or take
+            // `CLOCK_SKEW`. Without such a jump, the earlier marks were ahead: forget their times.
             let is_correction = fall_ms > Time(later_jumps_ms[at]).plus(CLOCK_SKEW).0;
             previous_ms = mark.time_ms;
             latest_ms = if is_correction { mark.time_ms } else { latest_ms.max(mark.time_ms) };
@@ -109,6 +117,11 @@ impl Search {
     }
 
     /// The position from which all marks are after `self.time`, no matter which clock was wrong.
+    ///
+    /// This mirrors `count_certainly_before`, without the exception. A mark is proof if it and all
+    /// later marks are dated after the time, and it is not more than `TOLERANCE_MS` ahead of the
+    /// earliest of them. `now` plus `CLOCK_SKEW` acts as a last mark, so a mark far in the future
+    /// is not proof.
     fn first_certainly_after(&self, now: Time) -> usize {
         let mut earliest_ms = now.plus(CLOCK_SKEW).0;
         let mut first = self.marks.len();
