@@ -22,8 +22,12 @@ const NAME_HEADER: &str = "Idempotency-Key";
 const BYTES: &str = "application/octet-stream";
 
 impl Connection {
-    /// Sends a mutation, and retries it while its outcome is unknown. Even if a later attempt is
-    /// rejected, an earlier one may have taken effect.
+    /// Sends a mutation, and retries it while its outcome is unknown. If the first attempt
+    /// certainly had no effect, its error is returned without a retry, even if it is transient.
+    ///
+    /// Once an outcome is unknown, only a `Written` settles it: even if a later attempt is
+    /// rejected, the earlier one may have taken effect. So a failure returns the first unknown
+    /// error.
     pub(super) async fn mutate(&mut self, mut request: Request) -> Result<Written, ClientError> {
         let Some(retries) = self.retries else {
             return self.try_to(&request).await;
@@ -91,6 +95,7 @@ impl Connection {
             };
             // This also moves on to the next node.
             let error = self.error(method, ErrorKind::Connect(why));
+            // Keep the first error, unless `error` has just made a mismatch permanent.
             if slot.is_none() || !error.may_pass() {
                 *slot = Some(error);
             }
@@ -185,6 +190,10 @@ impl Connection {
     }
 
     /// Builds an error and closes the connection. A transient error also selects the next node.
+    ///
+    /// A cluster mismatch starts as transient, because another node may still belong to the pinned
+    /// cluster. It becomes permanent after as many consecutive errors at unverified nodes as there
+    /// are nodes.
     pub(super) fn error(&mut self, method: &Method, kind: ErrorKind) -> ClientError {
         self.reconnect(self.request_timeout);
         let was_verified = std::mem::take(&mut self.is_verified);

@@ -85,9 +85,10 @@ impl Renewer {
     fn begin_attempt(&mut self) {
         let node = self.nodes.current;
         self.nodes.current = (node + 1) % self.nodes.urls.len();
-        // Start the next attempt within a sixth of the TTL. Then, even after two unresponsive
-        // nodes, a third still has half of the TTL to respond. The wait doubles with each open
-        // attempt, which bounds their number if the TTL is long.
+        // A renewal starts by 20% of the TTL and must succeed by 70% (`Lease::stop_at`), which
+        // leaves half of the TTL. Start the next attempt within a third of that, so that two
+        // unresponsive nodes leave time for a third node. The wait doubles with each open attempt,
+        // which bounds their number if the TTL is long.
         let backoff = self.nodes.request_timeout.saturating_mul(1 << self.open.len().min(31));
         self.next_attempt = Instant::now() + backoff.min(self.ttl / 6);
         let mut connection = self.connection_to(node);
@@ -114,6 +115,8 @@ impl Renewer {
     /// Handles the response to attempt `open[place]`. `Ok(None)` means that it failed: keep trying.
     fn settle(&mut self, place: usize, response: Response) -> Result<Option<Lease>, LockLost> {
         let Attempt { node, sent, .. } = self.open.remove(place).expect("it has responded");
+        // Only the newest attempt may reschedule. A success then makes its node the next to be
+        // asked, at the usual renewal time, and a failure brings the next attempt forward.
         let is_latest = place == self.open.len();
         match response {
             (connection, Ok(Written::Done { after, .. })) if after.created_index == self.token => {
@@ -129,7 +132,8 @@ impl Renewer {
             }
             (_, Ok(_)) => Err(LockLost::Revoked),
             (_, Err(error)) => {
-                // Retry all errors but a cluster mismatch: a reloading proxy may send any status.
+                // Retry every error, because a reloading proxy may send any status. Give up only
+                // once all nodes have reported another cluster.
                 self.has_rejected[node] = error.is_cluster_mismatch() && !error.may_pass();
                 if !self.has_rejected.contains(&false) {
                     return Err(LockLost::Rejected);
