@@ -116,8 +116,11 @@ impl Credentials {
         self.tcp_client(bounds, Destination::default(), None)
     }
 
-    /// Builds an HTTP client that records each connection's address in `destination`. With
-    /// `nearby_limit`, connecting times out after that long, unless the host is known to be far.
+    /// Builds an HTTP client that records each connection's address in `destination`.
+    ///
+    /// awc always enforces `bounds.connect`. `nearby_limit` adds a connect timeout within that,
+    /// which grows for a host that is known to be far, up to `LONGEST_LIMIT`. The DNS lookup gets a
+    /// little less than the innermost timeout, so that a slow lookup is reported as such.
     fn tcp_client(
         &self,
         bounds: Bounds,
@@ -225,6 +228,7 @@ pub fn http_client(bounds: Bounds) -> awc::Client {
 #[doc(hidden)]
 pub fn http_client_to(destination: &Destination, bounds: Bounds) -> awc::Client {
     let nearby_limit = Some(bounds.connect);
+    // Raise awc's fixed timeout, so that the one that adapts to the host always expires first.
     let bounds = Bounds { connect: bounds.connect + connect_timeout::LONGEST_LIMIT, ..bounds };
     Credentials::default().tcp_client(bounds, destination.clone(), nearby_limit)
 }

@@ -70,6 +70,8 @@ impl Pager {
             let bytes: usize = page.kvs.iter().map(pair_bytes).sum();
             self.limit =
                 ((count * PAGE_BYTES / bytes.max(PAGE_BYTES / 2)) as i64).clamp(1, MAX_PAGE_KEYS);
+            // `page.count` is the number of keys from this page to the end of the block. If the
+            // block is crowded, narrow it: more shared bits make a smaller block.
             if page.count > MANY_PAGES * self.page_keys {
                 let bits = common_bits(&first.key, &last.key).saturating_sub(SLACK_BITS);
                 (self.bits, self.block_keys) = (bits.max(self.bits), 0);
@@ -77,6 +79,8 @@ impl Pager {
             self.start = Some([&last.key[..], b"\0"].concat().into());
             return;
         }
+        // The block is finished. Move to its end, and only then widen the next block if this one
+        // was sparse. Each request begins where the previous one ended, so resizing skips no key.
         self.start = self.start.take().and_then(|start| self.next_block(&start));
         self.gaps = if self.block_keys == 0 { self.gaps + 1 } else { 0 };
         if std::mem::take(&mut self.block_keys) < FEW_PAGES * self.page_keys {
