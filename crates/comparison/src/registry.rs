@@ -48,14 +48,17 @@ pub fn findings([a, b]: &[Registry; 2], may_be_later: [bool; 2]) -> Vec<Finding>
         }
     }
 
-    // Every change to users and roles raises their revision, except enabling authentication.
+    // Users and roles have a revision of their own, which every change raises, except enabling
+    // authentication. So a later change can explain a difference only on a side that may be later
+    // and also has the higher revision, or an unknown one (0). With no such side, it is certain.
     let is_ahead =
         |one: &AuthData, other: &AuthData| one.revision == 0 || one.revision > other.revision;
     let is_certain = !(may_be_later[0] && is_ahead(&a.auth, &b.auth)
         || may_be_later[1] && is_ahead(&b.auth, &a.auth));
     if a.auth.enabled != b.auth.enabled {
         let line = format!("authentication: enabled {}", only_in(a.auth.enabled));
-        // The side that has authentication enabled may have enabled it later.
+        // Enabling leaves the revision unchanged, so this is certain only if the side that has
+        // authentication enabled (the index selects it) cannot be later at all.
         add(line, is_certain && !may_be_later[usize::from(b.auth.enabled)]);
     }
     let [grants_a, grants_b] = [a, b].map(|it| grants(&it.auth));

@@ -76,8 +76,9 @@ impl<'a> Side<'a> {
             && let Some(mut request) = pager.request(self.revision)
         {
             request.limit = other.keys_that_fit(request.limit)?;
-            // Whether the limit comes from the real sizes of these values, so it needs no safety
-            // cap.
+            // `read_sized_page` caps the key count for a server that cannot end a page by its size.
+            // That is unnecessary if `keys_that_fit` has just measured the same values, which takes
+            // saved data at the same revision that still has keys.
             let is_sized =
                 !other.is_live() && other.revision == self.revision && !other.page.is_empty();
             let read = async |client: &_| read_sized_page(client, request.clone(), is_sized).await;
@@ -133,7 +134,10 @@ impl<'a> Side<'a> {
     }
 
     /// Whether this side's leases, users and roles may be newer than the moment that is compared.
-    /// They change without a revision, so a cluster may be ahead of saved data at the same one.
+    ///
+    /// They may if the source has gone past the compared revision. They also change without raising
+    /// that revision, so a running cluster may always be newer than saved data. Two clusters are
+    /// both read as they are now, and `compare` reads them twice to detect a change in progress.
     pub(crate) fn may_be_later_than(&self, other: &Side) -> bool {
         self.latest > self.revision || self.is_live() && !other.is_live()
     }
