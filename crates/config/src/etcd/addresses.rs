@@ -122,7 +122,13 @@ fn own_hosts(given: &RawSettings) -> Vec<String> {
     urls.map(|url| url.host).chain([given.text("name").to_owned()]).collect()
 }
 
-/// Rejects a dashboard listener that is more exposed than every client listener, as it shows keys.
+/// The dashboard shows keys, so it must not be more exposed than the clients' API. Each dashboard
+/// listener needs one client listener that is at least as open in all of these ways:
+///
+/// - it is a TCP listener, unless the dashboard is a Unix socket (has a `path`) too;
+/// - it uses TLS exactly if the dashboard does, so that the same certificate checks apply;
+/// - it listens on the dashboard's IP address or on all addresses. For a dashboard on loopback,
+///   any address will do.
 fn check_dashboards(endpoints: &[Endpoint]) -> Result<(), String> {
     for dashboard in endpoints.iter().filter(|it| it.serves == Serves::Dashboard) {
         let ip = dashboard.address.ip();

@@ -51,6 +51,12 @@ pub enum Authorities {
 
 /// Derives one side's TLS configuration. Returns `None` if none of its `urls` uses https and it has
 /// no certificate for calling peers.
+///
+/// The rule behind the errors is that a requested check of callers must never silently admit
+/// everybody. Two kinds of check can be requested: callers must present a certificate
+/// (`is_required`), and it must have an allowed name or not be revoked (`is_restricted`). On https,
+/// a restriction needs required certificates, and those need a CA file. Neither check applies on
+/// plain HTTP, which is an error for a default URL, and a warning for an explicit one.
 pub fn plan(
     given: &RawSettings,
     (side, urls): (Side, &[Url]),
@@ -79,7 +85,8 @@ pub fn plan(
             notes.push((Level::Warn, line));
         }
     }
-    // Even a member with plain HTTP URLs needs TLS to call members that have moved to https.
+    // Even a member with plain HTTP URLs needs TLS to call members that have moved to https. A
+    // generated certificate is useless for that if peers must verify it.
     let calls_peers = is_peer && (own.is_some() || is_generated && !is_required);
     if !serves_tls && !calls_peers {
         return Ok(None);
@@ -93,6 +100,7 @@ pub fn plan(
                    --peer-client-cert-auth and --peer-trusted-ca-file";
         return Err(invalid("peer-auto-tls", why));
     }
+    // With auto-TLS each peer signs its own certificate, so no CA could verify it.
     policy.trusts_any_server = is_generated && is_peer;
     let authorities = match ca {
         Some(file) => Authorities::File(file),
@@ -104,6 +112,8 @@ pub fn plan(
             );
             return Err(invalid(&side.setting("trusted-ca-file"), why));
         }
+        // Callers are not verified from here on. Only the peer side also makes calls, and must
+        // verify the servers that it reaches.
         None if is_peer && !is_generated => Authorities::System,
         None => Authorities::Unused,
     };

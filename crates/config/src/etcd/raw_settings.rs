@@ -104,10 +104,13 @@ impl RawSettings {
         }
     }
 
-    /// Fails if an ignored source asks for a protection that no other source configures.
+    /// Fails if an ignored source asks for a protection that would be lost. It is not lost if an
+    /// effective source turns the same setting on, even with another value, or if the ignored value
+    /// is the one in effect anyway (the default).
     pub fn check_protections(&self) -> Result<(), String> {
         let mut ignored = self.ignored_protections.iter();
-        // A CA file makes its side require certificates too.
+        // `[peer-]client-cert-auth` also counts as on if that side has a CA file, which implies it.
+        // For any other name, the replacement changes nothing.
         let is_on = |name: &str| {
             let ca_file = name.replace("client-cert-auth", "trusted-ca-file");
             self.value_if_on(name).is_some() || self.value_if_on(&ca_file).is_some()

@@ -78,8 +78,15 @@ pub fn read(
     Ok(Request::Serve(given.into()))
 }
 
-/// Adds the flags and variables that a configuration file does not replace. The boolean passed to
-/// `merge` and `apply` says whether the value overrides an earlier one, such as the file's.
+/// Adds the flags and variables that a configuration file does not replace. The file replaces
+/// etcd's own flags, the `--listen-*` flags, and the `ETCD_` variable of every flag. Other added
+/// flags override the file, and `GRYADKA_` variables only fill its gaps. Three variables are
+/// exceptions:
+///
+/// - `ETCD_ROOT_PASSWORD_FILE` overrides both the file and the flag;
+/// - `ETCD_SELF_REPAIR` and `GRYADKA_THREADS` override the file, but not the flag.
+///
+/// The boolean passed to `merge` and `apply` says whether the value overrides an earlier one.
 fn complete_file(
     mut file: RawSettings,
     flags: &RawSettings,

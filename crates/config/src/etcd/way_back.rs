@@ -98,7 +98,9 @@ impl<'a> Etcd<'a> {
         problems.into_iter().map(Err).chain(ignored).collect()
     }
 
-    /// Reports a variable or a key that etcd ignores. That is a problem if it decides who connects.
+    /// Reports a setting that takes effect here, but whose variable or key etcd ignores. That is a
+    /// problem if the setting decides who may connect (`admits`) and differs from its default.
+    /// Flags are left out: etcd rejects a flag that it lacks, which `findings` reports itself.
     fn ignored(&self, setting: &Setting, value: &str) -> Option<Finding> {
         let (source, _) = self.given.all_sources.iter().find(|it| *it.1 == setting.name)?;
         let Treatment::Honoured { default, .. } = setting.treatment else { return None };
@@ -122,8 +124,8 @@ impl<'a> Etcd<'a> {
         let is_not = |name, all: &[&str]| self.values.get(name).is_some_and(|it| !all.contains(it));
         let rule = |name, is_bad: &dyn Fn(&str) -> bool, why| (name, any(name, is_bad), why);
         let stages = ["write-only", "write-only-drop-data", "gone", if is_new { "write-only-skip-check" } else { "not-yet" }];
-        // True if no setting comes from a configuration file, as only file keys start in lower
-        // case.
+        // etcd's flag parser is what validates `v2-deprecation`, so that rule skips a configuration
+        // file. Of all sources, only the keys of a file start in lower case.
         let has_flags = self.given.all_sources.keys().all(|it| !it.starts_with(char::is_lowercase));
         [
             rule("force-new-cluster", &|it| it == "true", "etcd obeys it at every start, and removes all other members; remove it"),
