@@ -54,6 +54,14 @@ const UNCALLED: &str = "its running peers cannot call it; check its peer URL, th
 
 impl Start {
     /// Decides whether the member is ready.
+    ///
+    /// Voters call each other, so a voter that running peers have not called is *cut off*, and the
+    /// cluster cannot count on it. A member that serves has a quorum, which proves that peers run
+    /// unless it has none. For any other member, only a peer that responds as a `Member` proves it.
+    ///
+    /// A member that does not serve is ready only in a cold start without a `conflict`. Otherwise
+    /// it gets more time if it is catching up and not cut off. That holds even with a conflict,
+    /// because a member under repair lacks its cluster's data until it has caught up.
     pub fn verdict(&self) -> Verdict {
         let count = |is: fn(&PeerState) -> bool| self.peers.iter().filter(|it| is(&it.1)).count();
         let members = count(|peer| matches!(peer, PeerState::Member(_)));
@@ -63,7 +71,8 @@ impl Start {
         };
         let is_cut_off = self.is_uncalled && members > 0;
         let conflict = self.conflict().or(is_cut_off.then(|| UNCALLED.into()));
-        // It is not a cold start if the running peers form a majority without this member.
+        // It is not a cold start if the running peers form a majority without this member. The
+        // cluster's size is the peers plus this member.
         let has_majority = 2 * members > self.peers.len() + 1;
         let is_cold = count(|peer| *peer == PeerState::Stopped) > 0 && !has_majority;
         match conflict {

@@ -50,7 +50,8 @@ pub struct ResourceAccount {
     pub stage: Stage,
     /// The lowest memory stage that a majority of the members is at or below, if that is known.
     pub quorum_stage: Option<Stage>,
-    /// The memory that the data takes on a majority of the members, if that is known.
+    /// The memory that the data takes at least on a majority of the members, if that is known. It
+    /// estimates the memory of the state in a snapshot.
     pub quorum_data_bytes: Option<u64>,
 }
 
@@ -135,12 +136,15 @@ impl ResourceAccount {
     }
 
     /// Whether a state of `state_bytes` may stay in memory while the snapshot that replaces it is
-    /// loaded. `budget_bytes` is the memory budget for data in transit.
+    /// loaded. Only a small state may: it must fit the last reserve (the 3% of the limit above the
+    /// backstop of `Exhausted`), and an eighth of `budget_bytes`, the budget for requests.
     pub fn fits_second_state(&self, state_bytes: u64, budget_bytes: u64) -> bool {
         state_bytes <= self.memory.last_reserve_bytes().min(budget_bytes / 8)
     }
 
-    /// How many bytes of Raft entries a follower may apply before it checks its memory again.
+    /// How many bytes of Raft entries a follower may apply before it checks its memory again. The
+    /// room below the backstop of `Exhausted` and the last reserve together reach up to the limit,
+    /// so even a step that grows by `MAX_GROWTH` fits.
     pub fn step_bytes(&self) -> u64 {
         /// An upper bound on the memory used per byte of an entry. For a short key it is about 3.
         const MAX_GROWTH: u64 = 8;
@@ -150,9 +154,13 @@ impl ResourceAccount {
 
     /// Whether a follower accepts a snapshot of this size, given the size of its own snapshot.
     ///
-    /// Values stay on disk, so a snapshot's size says little about its memory. The decision uses
-    /// the other members' memory reports instead, which a member requests while its memory is low.
-    /// With exhausted memory, it accepts only a state at least a quarter smaller than its own.
+    /// Values stay on disk, so a large snapshot may need little memory. The new state's memory is
+    /// therefore estimated by `quorum_data_bytes`. A snapshot is rejected in two cases:
+    ///
+    /// - The new state would exhaust this member's memory, and is larger than the state that it
+    ///   replaces. This is skipped at `Ample`, where a member may not be requesting the reports.
+    /// - Memory is exhausted already, and nothing shows that the snapshot would relieve it: neither
+    ///   its size nor the estimate is at least a quarter below this member's own.
     pub fn takes_snapshot(&self, snapshot_bytes: u64, own_snapshot_bytes: u64) -> bool {
         let Memory { measurement, data_memory, .. } = self.memory;
         let max_bytes = self.memory.backstop_bytes(Stage::Exhausted.percent());

@@ -92,6 +92,13 @@ impl ResourceAccount {
         }
     }
 
+    /// Applies the limits that single out clients or that the operator has set. Whether the disk or
+    /// the memory is full is left to the leader.
+    ///
+    /// - A delete that leaves history is rejected under backpressure: `Heavy` stops only the heavy
+    ///   clients, and `All` stops every client.
+    /// - While memory is tight, a heavy client may add nothing that stays in memory.
+    /// - No client may add v3 data beyond the quota.
     fn admit_at_entry(&self, is_heavy: bool, cost: Cost) -> Result<(), Shortage> {
         let least = if is_heavy { Backpressure::Heavy } else { Backpressure::All };
         if cost.effect == Effect::Frees && cost.history_bytes > 0 && self.backpressure() >= least {
@@ -107,6 +114,9 @@ impl ResourceAccount {
         Ok(())
     }
 
+    /// Rejects new data if this member is full or no quorum has room. Deletes and renewals always
+    /// pass, from the reserve: deletes end a shortage, and a rejected renewal would let a key
+    /// expire. An `Unblocks` write exists to free memory, so it passes unless this disk is full.
     fn admit_at_leader(&self, is_quorum_full: bool, cost: Cost) -> Result<Source, Shortage> {
         let shortage = match self.shortage() {
             Some(shortage) => shortage,
@@ -143,6 +153,8 @@ impl ResourceAccount {
         if !self.is_disk_full {
             return Ok(Source::Free);
         }
+        // The disk's reserve is for deletes, and for any entry that the leader cannot commit
+        // without this follower. For other entries the follower falls behind.
         if is_quorum_full || cost.effect <= Effect::FreesMany {
             return Ok(Source::Reserve);
         }
@@ -215,7 +227,8 @@ impl ResourceAccount {
     }
 
     /// The bytes of a command's memory cost that are charged to its client. A write's history is
-    /// not charged while automatic compaction keeps up with it (`history_yields`).
+    /// not charged while automatic compaction keeps up with it (`history_yields`). A delete is
+    /// charged only on CASPaxos (`!may_lag`), which sets no memory aside for tombstones.
     pub fn lasting_bytes(&self, cost: Cost) -> u64 {
         match cost.effect {
             Effect::Adds if cost.history_bytes > 0 && !self.history_yields() => {

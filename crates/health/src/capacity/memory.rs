@@ -164,7 +164,8 @@ impl Memory {
         self.held_bytes() + self.traffic.bytes()
     }
 
-    /// Whether the data has grown into memory that responses have reserved already.
+    /// Whether the data has grown into memory that responses have reserved already. Unlike
+    /// `reaches`, this includes the pool when it compares the process with the backstop of `Full`.
     pub(crate) fn is_overcommitted(&self) -> bool {
         self.counted_bytes() >= self.backstop_bytes(Stage::Full.percent())
     }
@@ -177,7 +178,8 @@ impl Memory {
     }
 
     /// The size of the response pool while no request is in transit. Only a response that exceeds
-    /// this is rejected. The pool excludes the memory that is set aside for deletes.
+    /// this is rejected. It is what the data and the connections leave below `Exhausted`, or below
+    /// the limit less the memory that is set aside for deletes, if that is lower.
     pub fn idle_pool_bytes(&self) -> u64 {
         let beside_deletes = self.bytes_at(100).saturating_sub(self.data_memory.set_aside_bytes);
         let ceiling = self.bytes_at(Stage::Exhausted.percent()).min(beside_deletes);
@@ -197,7 +199,8 @@ impl Memory {
         self.pool_bytes() / REQUEST_COPIES
     }
 
-    /// The memory available to all messages in transit, including the queued ones.
+    /// The memory available to all messages in transit. Queued messages count against this amount,
+    /// so their bytes, which `pool_bytes` has subtracted, are added back.
     pub fn transit_bytes(&self) -> u64 {
         self.pool_bytes().saturating_add(self.traffic.queued_bytes).min(self.idle_pool_bytes())
     }
@@ -215,11 +218,13 @@ impl Memory {
     }
 
     /// How many bytes of connections and streams the member must close to avoid running out of
-    /// memory. It is 0 until the process nears its threshold for the `Full` stage. A member that
-    /// `is_full` goes on until that stage ends, because connections may free less than estimated.
+    /// memory. Closing starts when the process is expected to reach the backstop of `Full`. That
+    /// stage ends `HYSTERESIS_PERCENT` lower, and a member that `is_full` goes on closing down to
+    /// there, because connections may free less than estimated. The result aims twice as far below
+    /// the backstop, to leave a margin.
     ///
-    /// Clients may always keep `UNCOUNTED_PERCENT` of the limit, so that a member full of data
-    /// stays usable. Nothing is closed if the process would exceed its limit even after closing.
+    /// Clients may always keep `UNCOUNTED_PERCENT` of the limit (`kept_bytes`), so that a member
+    /// full of data stays usable. Nothing is closed if the process would still exceed its limit.
     pub fn excess_open_bytes(&self, is_full: bool) -> u64 {
         let percent = Stage::Full.percent();
         let kept_bytes = self.backstop_bytes(percent) - self.bytes_at(percent);
