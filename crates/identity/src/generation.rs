@@ -99,9 +99,12 @@ impl Generations {
         (self.current.tag, self.serves) = (tag, false);
     }
 
-    /// Starts serving, once the other members have recorded the current generation. The call also
-    /// begins the next generation, because the store may have been copied meanwhile. That must be
-    /// durable before the store serves, and the others should record the new generation soon.
+    /// Starts serving, once the other members have recorded the current generation.
+    ///
+    /// The call also begins the next generation. A copy that was taken since `open` has never
+    /// served, so it would keep the count and list the recorded tag as tried, and pass
+    /// `Claim::continues`. Only a higher count exposes it. So the new generation must be durable
+    /// before the store serves, and the others should record it soon.
     pub fn serve(&mut self, tag: u64) {
         self.serves = true;
         self.tried.clear();

@@ -25,7 +25,8 @@ pub enum RestoreStep {
         /// The ID of the backup, which blocks clients until the run ends; `None` for a merge.
         backup: Option<NonZeroU32>,
     },
-    /// Continues a run under a greater backup ID. Clients stay blocked.
+    /// Continues a run under another backup ID, which must be greater because the mark only rises.
+    /// Clients stay blocked. The tool uses this to record that it found the cluster empty.
     Rename {
         /// The mark that currently identifies the run.
         run: RestoreMark,
@@ -47,8 +48,9 @@ impl RestoreStep {
 
     /// The mark after this step.
     ///
-    /// Runs start at odd counts and finish at even ones. So a late finish stays below the start
-    /// of a rerun, and a tool cannot mistake the end of its run for the start of its next one.
+    /// A run starts at the next odd count, and finishes at the even count after it. If run 1 is
+    /// interrupted, its rerun starts at 3, above the count 2 that a late finish of run 1 asks for.
+    /// The parity also keeps a finish distinct from the start of a merge, as neither has a backup.
     pub fn target(self) -> RestoreMark {
         match self {
             RestoreStep::Start { after, backup } => {

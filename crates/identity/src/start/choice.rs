@@ -1,7 +1,7 @@
 //! Decides from its peers' responses how a member with a new store starts.
 //!
-//! 1. **One peer cannot make a member exit**, because that peer may have the wrong directory
-//!    itself.
+//! 1. **A member exits only if most of the peers that it asked object**, because a peer may have
+//!    the wrong directory itself.
 //! 2. **A member bootstraps only if there is no [evidence](crate::bootstrap_evidence) of an
 //!    existing cluster.**
 //!
@@ -58,7 +58,10 @@ pub fn choose<Peer: Ord>(
     Peers { responses, evidence, listened }: Peers<'_, Peer>,
 ) -> Start<&Peer> {
     let objections = responses.know_another_store + responses.exclude_it;
-    // With `self_repair`, a member may replace a lost store without an operator.
+    // The order matters. With `self_repair`, one report of a lost store is enough to rejoin, even
+    // if other peers know this store, because a quorum of the others must still admit it. Otherwise
+    // one peer that knows this store outweighs all objections. Objections in turn outweigh the
+    // flags, which describe only the first start.
     if responses.know_another_store > 0 && flags.self_repair {
         Start::Rejoin
     } else if responses.know_this_store > 0 {
@@ -72,6 +75,7 @@ pub fn choose<Peer: Ord>(
     } else if flags.replaces_cluster {
         Start::Bootstrap
     } else {
+        // A member with nobody to ask first listens for calls, if it has a listener for them.
         let listens = flags.is_alone && flags.can_be_called;
         evidence.obstacle(listens, listened).map_or(Start::Bootstrap, Start::Wait)
     }

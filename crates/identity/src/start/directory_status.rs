@@ -69,6 +69,12 @@ pub fn standing(stored: Option<Stored>, listing: Option<&Listing>) -> DirectoryS
     let is_own = stored.cluster == Some(*cluster);
     let is_listed = stored.id.is_some_and(|id| ids.contains(&id));
     let was_removed = is_own && stored.id.is_some() && !is_listed;
+    // Data that the cluster may rely on must stay in place. That is so in two cases:
+    //
+    // - The directory has a listed member's ID, and does not name another cluster. A member that is
+    //   still joining has no cluster ID yet.
+    // - The cluster counts on a started member at this host, and the directory is not provably a
+    //   removed member's. If it is unreadable or the wrong volume, the server decides about it.
     if is_listed && (is_own || stored.cluster.is_none())
         || *place == ListedMember::Started && !was_removed
     {

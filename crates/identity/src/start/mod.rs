@@ -145,6 +145,9 @@ pub enum Error {
 pub fn plan(facts: &Facts, flags: Flags, response: Response) -> Result<Vec<Action>, Error> {
     use Action::{Note, Open, Restart, Run, Verify, Write};
     let Facts { record, now, .. } = facts;
+    // The recorded members take precedence over the flags (rule 1). A sole member has nobody to
+    // repair it. With `had_store`, a store that belongs to no cluster is not a first start: the
+    // member has lost or set aside an earlier store (rule 2).
     let is_alone =
         if record.members.is_empty() { flags.is_alone } else { record.members.len() == 1 };
     let can_be_repaired = flags.self_repair && !is_alone;
@@ -161,6 +164,7 @@ pub fn plan(facts: &Facts, flags: Flags, response: Response) -> Result<Vec<Actio
             Stage::Intact | Stage::Replacing => vec![Open],
             // An operator may have put the right file back.
             Stage::Corrupt => vec![Verify],
+            // A diverged store has valid checksums and would pass `Verify`, so it is never retried.
             Stage::Diverged => return plan(facts, flags, Response::Unusable { is_damaged: true }),
             Stage::SettingAside(_) => set_aside(facts, None, Open),
         },
@@ -174,6 +178,8 @@ pub fn plan(facts: &Facts, flags: Flags, response: Response) -> Result<Vec<Actio
         // The record lists no other member from which the data could be fetched.
         Response::Corrupt => Vec::new(),
         Response::Diverged => fail(Stage::Diverged),
+        // The restart tries the store again. It counts as a failure, so that a store that passes
+        // verification but fails to open is retried less and less often.
         Response::Readable => fail(record.stage.clone()),
         Response::QuorumConfirmed(cluster) => set_aside(facts, cluster, Restart),
         // Record the cluster. If this ends a repair, delete its corrupt stores (rule 3).
@@ -205,6 +211,11 @@ pub fn plan(facts: &Facts, flags: Flags, response: Response) -> Result<Vec<Actio
 
 /// Plans to move the store aside, or to continue doing so after a crash. `reported` is the cluster
 /// ID that was read from the store, if any. Such a store is readable and must be kept (rule 4).
+///
+/// The subdirectory's name decides whether the store is deleted after the repair (rule 3). An
+/// unreadable store is attributed to the recorded cluster only if it has the recorded store ID,
+/// because it might otherwise be another cluster's. The name is recorded before any file moves, so
+/// that a start after a crash continues with the same name.
 fn set_aside(
     Facts { record, store_id, set_aside, now }: &Facts,
     reported: Option<ClusterId>,
