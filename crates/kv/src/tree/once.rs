@@ -126,6 +126,8 @@ pub fn write_with<N: NodesMut>(
             }
             (Ok(_) | Err(_), _) => false,
         };
+    // The table stores only commands and their previous records. So a receipt is disguised as the
+    // previous value of an opaque command that changed nothing, from which `recall` reads it back.
     if acts_like_command {
         requests.remember(&as_command(write), &outcome);
     } else {
@@ -134,6 +136,8 @@ pub fn write_with<N: NodesMut>(
         requests.remember(&as_opaque(write), &outcome);
     }
     nodes.set_requests(&key, requests)?;
+    // The table of an absent key must expire. If the write removed the key, `apply` has arranged
+    // that. This covers a name that had no key, such as a directory or a rejected update's target.
     if !was_live && !nodes.record(&key)?.is_live() {
         nodes.retire_requests(&key)?;
     }
@@ -148,7 +152,9 @@ fn recall(
     index: u64,
 ) -> Option<Result<Event, Failure>> {
     // Look the write up as a command first. `IdReused` is not final: the write's result may be
-    // stored as a `Receipt` under another fingerprint, which the second lookup tries.
+    // stored as a `Receipt` under another fingerprint, which the second lookup tries. A write that
+    // is not plain needs that lookup even after a match, because its command omits its options.
+    // `Superseded` (the client has made a later request) depends only on the ID, so it is final.
     let outcome = requests.recall(&Record::default(), &as_command(write))?;
     let is_command = write.is_plain() && outcome.verdict != Verdict::IdReused;
     if is_command || outcome.verdict == Verdict::Superseded {

@@ -72,6 +72,8 @@ fn create<N: NodesMut>(
     parents: Parents,
     needs_previous: bool,
 ) -> Written<N::Error> {
+    // Other APIs write flat keys, so the keys `a` and `a/b` may both exist. But a write that asks
+    // for a directory (`dir`, or an in-order create) may not turn the key `a` into a new parent.
     if (write.dir || write.operation == Operation::CreateInOrder)
         && let Some(parent) = first_missing_parent(nodes, key)?
         && nodes.record(&parent)?.is_live()
@@ -88,6 +90,8 @@ fn create<N: NodesMut>(
         error.found_index = Some(before.modified_index);
         return Ok(Err(error));
     }
+    // A key that already shares an explicit directory's name, as after a single-key command, is not
+    // new and may be overwritten.
     let is_taken = match write.dir {
         true => directory(nodes, key)?.is_some(),
         false => same_name.is_some_and(|it| it.is_explicit) && !before.is_live(),
@@ -119,11 +123,13 @@ fn update<N: NodesMut>(
         Ok(node) => node,
         Err(error) => return Ok(Err(error)),
     };
+    // A directory has no value, so only an `Update` without one applies to it, to change its TTL.
     if previous.dir && (write.operation != Operation::Update || !write.value.is_empty()) {
         return reject(nodes, ErrorCode::NotAFile, key);
     }
     let mut node = previous.clone();
     node.modified_index = nodes.index() + 1;
+    // `Set` gets here only as a refresh. Like any `Set`, it counts as creating the key again.
     if write.operation == Operation::Set {
         node.created_index = node.modified_index;
     }
@@ -145,6 +151,8 @@ fn delete<N: NodesMut>(
         Ok(node) => node,
         Err(error) => return Ok(Err(error)),
     };
+    // A recursive delete frees the name entirely, so it first removes a key of the same name, with
+    // an event and an index of its own. Otherwise a directory needs `dir`, and must be empty.
     if node.dir && write.recursive {
         let record = nodes.record(key)?;
         if let Some(same_name) = key_node(nodes, key, record)? {
@@ -174,7 +182,8 @@ fn remove_empty_parents<N: NodesMut>(nodes: &mut N, key: &Key) -> Result<(), N::
     Ok(())
 }
 
-/// Finds the existing node that a write targets, and checks the write's comparison.
+/// Finds the existing node that a write targets, and checks the write's comparison. A name that is
+/// both a key and a directory means the key, unless the write says `dir` or `recursive`.
 fn find<N: NodesMut>(
     nodes: &mut N,
     key: &Key,

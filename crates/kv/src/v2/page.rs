@@ -48,6 +48,8 @@ impl PageRequest {
     }
 
     /// Truncates `path` after the first component that the listing does not descend into, if any.
+    /// Without `recursive`, `a/b/c` becomes `a/`. With it, only a hidden component ends the path,
+    /// so `a/_b/c` becomes `a/_b/`.
     fn cut<'a>(&self, path: &'a str) -> Option<&'a str> {
         let mut end = 0;
         let last = path.split_inclusive('/').find(|segment| {
@@ -117,7 +119,8 @@ impl PageBuilder {
         let (parent, segment) = cut.split_at(parent_bytes);
         let shown = if self.rest.hides(segment) {
             self.page.omits_hidden = true;
-            // As in etcd, a directory with only hidden contents is listed.
+            // As in etcd, a directory with only hidden contents is listed, so show the parent of
+            // the hidden name. To avoid repeating it, skip it once the cursor has reached it.
             self.implied_directory(parent, &node).filter(|_| *parent > *self.rest.after)
         } else if cut == path {
             Some(node)
@@ -161,6 +164,8 @@ impl PageBuilder {
         *path <= *self.rest.after || self.skips_contents() && path.starts_with(&self.rest.after)
     }
 
+    /// Whether the cursor is a directory that the listing does not descend into. Its contents sort
+    /// after the cursor, but count as passed.
     fn skips_contents(&self) -> bool {
         self.rest.after.ends_with('/') && self.rest.cut(&self.rest.after).is_some()
     }
