@@ -123,7 +123,9 @@ pub fn explain(layout: &Layout, error: Error) -> String {
 }
 
 /// Whether etcd's files still hold the data that release 0.3.0 converted, perhaps defragmented.
-/// `file_digest` is the digest that etcd's database had at that conversion.
+/// `file_digest` is the digest that etcd's database had at that conversion. With `true`, the files
+/// are stale and may be set aside. With `false`, they may be newer than the store, so the start
+/// fails with `Error::Conflict`.
 fn is_left_over(layout: &Layout, file_digest: u64, is_dry: bool) -> Result<bool, String> {
     if !layout.database().exists() {
         return Ok(true);
@@ -137,7 +139,8 @@ fn is_left_over(layout: &Layout, file_digest: u64, is_dry: bool) -> Result<bool,
             return Ok(database.is_some_and(|it| it.digest().is_ok_and(|it| it == file_digest)));
         }
     };
-    // Two restores of one snapshot have the same contents, so only file times distinguish them.
+    // A restore that was made after this server last ran is not a leftover, even if it matches the
+    // converted data: the operator has restored the same snapshot again. Only file times show that.
     let restored_at = fs::metadata(layout.database()).and_then(|file| file.modified());
     let restored_at = restored_at.map_err(failed(&layout.database()))?;
     if source.history.is_restored && is_after_last_use(restored_at, &file_times(&layout.own())) {
@@ -167,9 +170,14 @@ fn file_times(own: &Path) -> Vec<FileTimes> {
 
 /// Whether the timestamps of this server's files show that it has not run since `moment`.
 ///
-/// A copy's new timestamps prove nothing, so at least one file must have original ones. It does if
-/// another file was created while it was being written, because a copy writes one file at a time.
-/// It also does if its creation time is unknown, or later than its modification time.
+/// Every file must have been modified before `moment`. But that is also so if the whole directory
+/// was copied, and etcd's database came last. Two more conditions rule out such a copy:
+///
+/// - Some file is older than `moment` by more than `COPY_TIME`.
+/// - Some file has its original modification time. It does if another file was created between its
+///   creation and its last change, because a copy writes one file at a time. It also does if it was
+///   created after its last change, as in a copy that preserves times. A file without a creation
+///   time is assumed to be original.
 fn is_after_last_use(moment: SystemTime, files: &[FileTimes]) -> bool {
     let is_original = |&(created, modified): &FileTimes| {
         let overlaps = |(other, _): &FileTimes| created < *other && *other < Some(modified);

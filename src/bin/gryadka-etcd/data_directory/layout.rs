@@ -107,7 +107,9 @@ impl Layout {
         self.snap().join(SETTING_ASIDE).exists() && !self.database().is_file()
     }
 
-    /// Whether etcd or a restore has left anything that has not been set aside.
+    /// Whether etcd or a restore has left anything that has not been set aside. The files that an
+    /// interrupted `guard` has left do not count: they are not new data, and the next `guard` moves
+    /// them.
     pub fn has_etcd_files(&self) -> Result<bool, String> {
         if self.is_half_guarded() {
             return Ok(false);
@@ -122,6 +124,9 @@ impl Layout {
     }
 
     /// Moves etcd's files aside, and puts a directory at its database path so etcd cannot start.
+    ///
+    /// The database moves first, so that the guard can take its path before the other files move.
+    /// `unfinished` exists from the first move to the last, so a call after a crash resumes there.
     pub fn guard(&self) -> Result<(), String> {
         let (snap, wal, database) = (self.snap(), self.wal(), self.database());
         let unfinished = snap.join(SETTING_ASIDE);
@@ -182,6 +187,8 @@ impl Layout {
             let names = files(from)?.into_iter().filter(|name| name != "db");
             moves.extend(names.map(|name| (from.join(&name), to.join(&name))));
         }
+        // Check before the first move that no file would be lost: neither one that was put inside
+        // the guard, which is deleted below, nor one that a move would overwrite.
         let strays = entries(&database)?.into_iter().filter(|it| it.file_name() != README);
         let targets = moves.iter().map(|(_, to)| to.clone()).filter(|to| to.exists());
         if let Some(path) = strays.map(|it| it.path()).chain(targets).next() {

@@ -169,10 +169,15 @@ fn bootstrap(
         initial_urls: plan.bootstrap.as_ref().map_or_default(Bootstrap::urls),
         flags: Flags {
             self_repair: plan.member.self_repair,
+            // With `--await-restore`, the new cluster is meant to replace any earlier one.
             replaces_cluster: plan.member.await_restore,
+            // The member has a peer listener, on which an existing cluster could reach it.
             can_be_called: true,
             ..Flags::default()
         },
+        // Empty members with self-repair need all initial members to bootstrap, as an absent one
+        // may have an earlier cluster's data. An operator's `--await-restore` can lower that to a
+        // majority. The Helm chart passes the flag automatically, so it sets `restore_needs_all`.
         awaits_restore: plan.member.await_restore && !plan.restore_needs_all,
         member_urls,
         ports,

@@ -144,8 +144,10 @@ pub fn restore(
         let was_down = |id| {
             saved.iter().flat_map(|it| &it.members).any(|it| it.id == id && it.name.is_empty())
         };
-        // Without current data, use the data that an earlier restore set aside, unless etcd has run
-        // since. Ignore that data if it is from another cluster and its member `was_down`.
+        // `held` is this server's data, which names the member and may have later writes. If a
+        // restore is repeated, it is the data that the earlier one set aside, unless etcd has run
+        // since. If that data is from another cluster and its member `was_down`, it dates from
+        // before the latest switch, and is ignored.
         let held = match (current, last_numbered(&layout.member().join(SET_ASIDE))) {
             (None, Some((_, earlier))) if etcd.is_none() => {
                 MemberData::read(&earlier)?.filter(|held| {
@@ -163,10 +165,12 @@ pub fn restore(
         };
         let cluster = cluster_id(&opened, members, skipped_revisions).map_err(failed(file))?;
         // Find this member by the ID in our data, else by the ID in etcd's data, else by its peer
-        // URL. etcd's data counts only if the member missed the switch; otherwise it is an error.
+        // URL. The restore replaces etcd's data, so that data must be older than the snapshot.
         let listed = match (&held, etcd) {
             (Some(held), _) => members.iter().find(|it| it.id == held.id),
-            // `of` is etcd's cluster ID, and `false` means that etcd has not run since a rollback.
+            // It is older if the member missed the switch, and etcd has not run here since a way
+            // back. Two signs show such a run: the third field, and a cluster ID `of` that equals
+            // the one that this restore derives. The ID remains if set-aside files are deleted.
             (None, Some((id, of, false))) if was_down(id) && of != cluster => {
                 members.iter().find(|it| it.id == id)
             }
@@ -242,8 +246,11 @@ fn check_nothing_is_lost(held: &MemberData, snapshot: &Database) -> Result<(), S
     ))
 }
 
-/// Returns how many revisions the restore skips, so that no revision is reused. The number is
-/// rounded, so that lagging members compute the same one.
+/// Returns how many revisions the restore skips, so that no dropped write's revision is reused.
+///
+/// `ahead` is how far this member is beyond the snapshot. It differs between members, but they must
+/// all skip the same number. So it is rounded to the nearest multiple of `step` (a billion), which
+/// is usually 0. One more `step` then puts the result at least half a step above `ahead`.
 fn revisions_to_skip(held: Option<&MemberData>, snapshot: &Database) -> io::Result<i64> {
     let (step, revision) = (DEFAULT_INDEX_BUMP as i64, snapshot.live_keys(|_| Ok(()))?);
     let held = held.map(|it| it.offline.load_v3()).transpose().map_err(io::Error::other)?;
@@ -267,7 +274,8 @@ fn etcd_that_ran(layout: &Layout) -> Result<Option<(u64, u64, bool)>, String> {
     Ok(candidate.and_then(|it| Some((it.id, it.origin.data?.cluster, false))))
 }
 
-/// Returns the newer of the member's and the snapshot's member lists, as the member may lag.
+/// Returns the newer of the member's and the snapshot's member lists, as the member may lag. Lists
+/// from different clusters cannot be compared, so the member's own list wins then.
 fn members<'a>(own: Option<&'a Provenance>, saved: Option<&'a Provenance>) -> &'a [Listed] {
     let is_newer = |saved: &&Provenance| {
         own.is_none_or(|own| {
