@@ -93,7 +93,11 @@ pub async fn prepare(release: &Release, arguments: Prepare) -> Result {
             .zip(arguments.other_values)
             .is_some_and(|(set, it)| !set.has_other_values(&it)),
     };
-    // Judge the change. Some reasons for a rejection may pass, so retry those until the deadline.
+    // `check_change` rejects a change of protocol, TLS or storage, and the removal of users that
+    // are in effect, which `requires_login` probes. A scale-down needs a quorum and healthy
+    // remaining members, so only it needs `facts`. If applying it would delete members' pods, it is
+    // rejected when other values change too (`changes_more`), as these could fail after the members
+    // have left. A pod may just be restarting, so `RejectUnlessMended` is retried for a while.
     let deadline = Instant::now() + reconciler.wait.min(GRACE_PERIOD);
     loop {
         if !reconciler.wanted.kind.has_users {

@@ -207,6 +207,11 @@ fn spawn_attendant(own: Ordinal, credentials: u64) -> io::Result<Child> {
 
 /// Moves aside data of a former member or another cluster, and on Raft waits until this pod is a
 /// member. Returns the membership if a quorum has confirmed it.
+///
+/// `standing` compares the volume's cluster and member IDs with that membership. Without a quorum,
+/// it never moves data: a volume with data resumes, and an empty one may bootstrap. With a quorum,
+/// an empty volume joins if the cluster lists this pod, and otherwise gets `Wait`. After data has
+/// been moved aside, the loop judges the volume again as an empty one.
 async fn settle(volume: &Volume<'_>, own: Ordinal) -> Result<Option<View>> {
     let release = volume.0;
     let ask = async || members::confirmed(release).await;
@@ -264,6 +269,7 @@ fn initial_cluster(
         })),
     };
     let mut flags = vec![format!("--initial-cluster={}", members.join(","))];
+    // `existing` is invalid unless the list has another member to join.
     if view.is_some() && members.len() > 1 {
         flags.push("--initial-cluster-state=existing".into());
     }
@@ -310,6 +316,8 @@ pub async fn attend(release: &Release, own: Ordinal, mut loaded: u64) -> Result 
             caspaxos_users::write(release).and_then(reload).unwrap_or_else(warn);
             loaded = digest;
         }
+        // Keep the former data until this pod is a ready member that has caught up, and no member
+        // is still being added or removed. Delete only the data that came from the current cluster.
         if volume.has_former_data()
             && is_ready(&release.url(own)).await
             // `true` asks for a membership that a quorum confirms.

@@ -86,7 +86,8 @@ impl<'a> Reconciler<'a> {
                     Ok(_) => why,
                 },
                 step => {
-                    // Only a step's first success counts as progress, and extends the deadline.
+                    // `tried` has whether each step's last attempt succeeded. A success extends the
+                    // deadline unless it repeats a success, so a step without effect times out.
                     let result = self.execute(&step, &survey, !tried.contains_key(&step)).await;
                     if tried.insert(step, result.is_ok()) != Some(true) && result.is_ok() {
                         deadline = Instant::now() + self.wait;

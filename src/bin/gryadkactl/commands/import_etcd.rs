@@ -96,6 +96,8 @@ impl Source {
         let may_need_tls = theirs.is_some();
         let theirs = theirs.unwrap_or_else(Certificates::without_files);
         let certificates = Certificates {
+            // etcdctl's variable may turn verification off only if the source may be in the cluster
+            // that its variables describe (`is_etcdctls`), and no option names a CA.
             skips_verification: theirs.skips_verification
                 && is_etcdctls
                 && self.source_cacert.is_none(),
@@ -112,6 +114,7 @@ impl Source {
                 (needs_tls(slice::from_ref(address), &tls, timeout).await == Some(true))
                     .then_some(tls)
             }
+            // Nothing demands TLS, so etcdctl's files need not be loadable.
             Ok(_) | Err(_) => None,
         };
         let login = self

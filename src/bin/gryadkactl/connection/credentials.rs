@@ -154,7 +154,9 @@ impl Credentials {
 
     /// The certificates from our options and variables, with the gaps filled from `fallback`.
     pub fn certificates(&self, fallback: Certificates) -> Result<Certificates, Error> {
-        // The certificate in `GRYADKA_CERT` is never paired with the key in `ETCDCTL_KEY`.
+        // The variables supply what `--cert` and `--key` omit. Ours are never mixed with etcdctl's,
+        // as that certificate and key need not match. To complete a lone option, etcdctl's
+        // variables are read directly, because `fallback` has them only if both are set.
         let [cert, key] = match ["GRYADKA_CERT", "GRYADKA_KEY"].map(path_variable) {
             [None, None] if self.cert.is_some() != self.key.is_some() => {
                 ["ETCDCTL_CERT", "ETCDCTL_KEY"].map(path_variable)

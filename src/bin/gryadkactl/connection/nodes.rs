@@ -197,17 +197,23 @@ impl Nodes {
     ///
     /// The `BareScheme` says whether an address without a scheme uses http or https, or is probed.
     fn security(&self, urls: &[String]) -> Result<(Security, BareScheme), credentials::Error> {
+        // `follows`: the nodes are the ones that etcdctl would use. `is_etcdctls`: they may be in
+        // its cluster. `borrowed`: etcdctl's certificates, which fill the gaps in ours.
         let (credentials, follows) = (&self.credentials, self.follows_etcdctl());
         let is_etcdctls = !self.ignores_etcdctl && (follows || may_be_etcdctls(urls));
         let has_our_ca = path_variable("GRYADKA_CACERT").is_some();
         let may_borrow = follows || credentials.has_tls_option() || !has_our_ca;
         let borrowed = Certificates::of_etcdctl().filter(|_| may_borrow && !self.ignores_etcdctl);
         let mut fallback = borrowed.clone().unwrap_or_else(Certificates::without_files);
+        // etcdctl's variable may turn verification off only for its own cluster, and never if
+        // `--cacert` or `GRYADKA_CACERT` names a CA.
         fallback.skips_verification &= is_etcdctls && credentials.own_authority().is_none();
         let has_their_ca = fallback.authority.is_some();
         let certificates = credentials.certificates(fallback)?;
 
         let https = urls.iter().filter(|url| url.starts_with("https:")).count();
+        // Our options and CA demand TLS. etcdctl's CA does so only for the nodes that etcdctl would
+        // use. Any other TLS setting may be meant for another cluster, so the nodes are probed.
         let wants_tls = credentials.has_tls_option() || has_our_ca || follows && has_their_ca;
         let tls = if wants_tls || https > 0 { certificates.load()? } else { None };
         let bare_scheme = if wants_tls {
@@ -219,11 +225,16 @@ impl Nodes {
             BareScheme::Http
         };
 
+        // `is_verified`: every URL is https and is checked against etcdctl's CA, not ours. So
+        // etcdctl's password can reach only servers that its own CA vouches for.
         let is_all_https =
             https > 0 && https == urls.len() && credentials.own_authority().is_none();
         let is_verified = is_all_https && has_their_ca && !certificates.skips_verification;
+        // If `ETCDCTL_USER` has no password, `may_ask` chooses between a prompt and no login.
         let may_ask = follows || is_all_https || credentials.has_tls_option();
         let token = credentials.token(is_etcdctls || is_verified, may_ask)?;
+        // etcdctl's JWT is the last resort. It goes only to the nodes that etcdctl would use, and
+        // only if no client certificate could name the user instead.
         let is_anonymous = is_etcdctls && follows && certificates.own.is_none();
         let token = token.or_else(|| variable("ETCDCTL_AUTH_JWT_TOKEN").filter(|_| is_anonymous));
         let may_use_tls = tls.is_some() || matches!(bare_scheme, BareScheme::Either(_));
