@@ -150,7 +150,7 @@ impl ClientState {
     }
 
     /// Rejects a request early during a restore. The protocol checks writes again as it orders
-    /// them.
+    /// them. This node may have missed the restore's end, so it asks a quorum before it rejects.
     pub(crate) async fn check_not_restoring(&self) -> Result<(), RequestError> {
         match self.is_restoring() {
             true => {
@@ -161,7 +161,8 @@ impl ClientState {
     }
 
     /// Fails if a restore is running. Call this after a request completes, because a lagging node
-    /// may have learned of the restore only while serving the request.
+    /// may have learned of the restore only while serving the request. A write may have taken
+    /// effect by then, so its outcome is reported as unknown.
     pub(crate) fn check_no_restore_began(&self, is_read: bool) -> Result<(), RequestError> {
         let rejection = if is_read { RequestError::Blocked } else { RequestError::Unknown };
         self.check_mark(self.service.restore_mark()).map_err(rejection)
@@ -169,6 +170,7 @@ impl ClientState {
 
     fn check_mark(&self, mark: RestoreMark) -> Result<(), String> {
         let mark = self.with_awaited(mark);
+        // `None` stands for a client's request, as opposed to a batch of the restore itself.
         if mark.admits(None) {
             return Ok(());
         }

@@ -5,6 +5,10 @@
 //! watchers cannot crowd out other clients. It stays there between watches, and moves back with its
 //! next ordinary request. Other connections may borrow the slots that watchers do not use.
 //!
+//! A listener's `borrowed` is the number of its ordinary connections beyond its cap, and the
+//! watcher pool's `lent` is the sum of those over all listeners. Borrowers and watchers share one
+//! limit, so both are admitted only while `watching.len() + lent` stays within `watch_cap`.
+//!
 //! A full pool may evict (*dismiss*) a connection to admit a new one. If it cannot, the new one
 //! gets no slot, and its requests are rejected.
 //!
@@ -97,7 +101,8 @@ impl Connection {
         }
     }
 
-    /// The watcher pool's cap, plus the slot that this move frees if the listener has borrowed any.
+    /// How many watchers there may be once this connection has moved to them: `watch_cap - lent`.
+    /// If the listener has borrowed any slot, the move returns one, so the limit is one higher.
     fn watch_cap(&self) -> usize {
         let Listed { watching, watch_cap, borrowed, .. } = &*self.listed;
         (watch_cap + borrowed.load(Relaxed).min(1)).saturating_sub(watching.lent.load(Relaxed))
@@ -140,7 +145,8 @@ impl Connection {
     fn join_served(&self) {
         let Listed { context, served, cap, watching, watch_cap, may_borrow, borrowed, .. } =
             &*self.listed;
-        // `extra` is the number of watcher slots that other connections leave to this listener,
+        // `extra` is how many watcher slots this listener may hold in all: `watch_cap`, minus the
+        // other watchers and the slots lent to other listeners (`lent - borrowed`). It is also
         // limited by the number of connections that fit in the memory budget.
         let borrowable = (context.memory().total_bytes() / CONNECTION_BYTES) as usize;
         let others = watching.len().saturating_sub(self.is_watching().into());
@@ -167,6 +173,7 @@ impl Connection {
         }
         // Connections beyond the cap use borrowed watcher slots. Update `lent`, `borrowed` and the
         // gauge under the pool's lock, so that the last thread to set them has seen every change.
+        // `lent` changes by as much as `borrowed`, and the wrapping arithmetic lets it decrease.
         served.with_len(|len| {
             let excess = len.saturating_sub(*cap);
             watching.lent.fetch_add(excess.wrapping_sub(borrowed.swap(excess, Relaxed)), Relaxed);

@@ -96,10 +96,17 @@ impl Pool {
 }
 
 impl Members {
-    /// Evicts one connection. The idle connection that is most like the crowd goes first. Among
-    /// equals, inactive connections go first, and then the longest idle. If none is idle, the
-    /// crowd's newest connection is closed, but only if far fewer connections resemble `newcomer`.
-    /// Returns `None` if nothing may be evicted.
+    /// Tries to evict one connection, by these rules:
+    ///
+    /// 1. If the crowd is a majority, and `newcomer` belongs to it or it must yield (rule 3), room
+    ///    is made only within it. It `spares` all other connections, even idle ones.
+    /// 2. Of the remaining idle connections, the one that shares the most traits with the crowd
+    ///    (`likeness`) goes first. Among equals, inactive ones go first, and then the longest idle.
+    /// 3. If there is none, the crowd's newest connection is closed although it is busy. The crowd
+    ///    `must_yield` like that only to a newcomer whose own group is at most half as large.
+    ///
+    /// Returns `None` if nothing may be evicted. `Some` does not promise a free slot, because the
+    /// chosen connection may have been used meanwhile, so the caller checks again.
     fn make_room(&mut self, registry: &Registry, newcomer: ConnectionAttributes) -> Option<()> {
         let is_planned = self.plan.newcomer == newcomer && self.joined < self.plan.stale_at;
         if is_planned && self.evict_planned().is_some() {
@@ -115,7 +122,8 @@ impl Members {
         });
         let mut idle = BinaryHeap::from_iter(idle.map(Reverse));
         if let Some(&Reverse((first, ..))) = idle.peek() {
-            // Plan to evict about 1/64 of the pool at most, which hardly changes the crowd.
+            // Plan to evict about 1/64 of the pool at most, which hardly changes the crowd. All
+            // victims have the first one's priority, and the plan lasts for `2 * count` arrivals.
             let count = members.len().div_ceil(64);
             let next = std::iter::from_fn(|| idle.pop()).take(count).filter(|it| it.0.0 == first);
             let mut victims = Vec::from_iter(next.map(|Reverse((_, rank, number))| (rank, number)));
@@ -142,7 +150,8 @@ impl Members {
 
 impl Member {
     /// Whether the connection is new, or was reused recently. Its idle time follows from its
-    /// deadline, which is `INACTIVITY_TIMEOUT` after it became idle.
+    /// deadline, which is `INACTIVITY_TIMEOUT` after it became idle. After exactly one request it
+    /// is inactive, because nothing shows yet that its client reuses connections.
     fn is_active(&self, now: Instant) -> bool {
         match self.idleness.uses() {
             0 => !self.idleness.times_out_before(now + INACTIVITY_TIMEOUT - NEW_TIME),
@@ -151,6 +160,7 @@ impl Member {
         }
     }
 
+    /// A new connection has not had the time to name a key, so only its address and client count.
     fn traits(&self, now: Instant) -> ConnectionAttributes {
         let is_new = self.idleness.uses() == 0 && self.idleness.rank().is_some();
         match &self.session {

@@ -137,6 +137,7 @@ impl ChunkedReader {
     }
 
     /// Whether the deadline for the next request has passed. If not, a timer wakes the task then.
+    /// The deadline only moves later, so the timer is reset when it fires, and not per request.
     fn is_overdue(&mut self, until: Instant, cx: &mut Context<'_>) -> bool {
         while self.timer.as_mut().poll(cx).is_ready() {
             if until <= Instant::now() {
@@ -166,6 +167,7 @@ impl ChunkedReader {
             }
             Stage::ReadingBody { .. } => {}
         }
+        // Renew a spent allowance now, but use it only after the queue has cleared `waits`.
         if self.turn.is_over() {
             self.turn.begin();
             wait_for_turn(&self.waits, cx.waker());
@@ -196,6 +198,10 @@ impl ChunkedReader {
     }
 
     /// Counts `bytes` against the current turn, and returns how many the HTTP server may have now.
+    ///
+    /// A body of known length is cut at its end, so that a pipelined request stays unread. Its
+    /// stage is then `ReadingBody` with 0 bytes, which stops reading. Other input is cut at the
+    /// turn's limit on lines. `has_head` ensures that `ignore_upgrade` never rewrites a body.
     fn take(&mut self, bytes: &mut [u8]) -> usize {
         let stage = self.activity.stage.get();
         if let Stage::ReadingBody { bytes: Some(missing) } = stage {
