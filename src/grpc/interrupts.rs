@@ -173,18 +173,25 @@ async fn monitor(v3: &V3, quorum: &QuorumMonitor, sender: &watch::Sender<Option<
         if hears_leader {
             led_at = Instant::now();
         }
+        // In an `outage`, the periodic probes of whether this member is up to date keep failing.
+        // With `Lag::Behind`, it does not apply committed entries, so it is behind immediately.
+        // Any other outage must last for `MAX_UNCONFIRMED` while a leader is heard, because time
+        // without a leader counts toward `is_leaderless` instead.
         if !hears_leader || outage.is_none() {
             confirmed_at = Instant::now();
         }
         let is_leaderless = led_at.elapsed() > grace;
         let is_behind =
             matches!(outage, Some(Lag::Behind(_))) || confirmed_at.elapsed() > MAX_UNCONFIRMED;
+        // A stale member sends no periodic progress notifications, which would suggest health.
         v3.watches().set_stale(is_leaderless || is_behind);
         let auth = v3.auth();
         let auth = (auth.is_enabled(), auth.revision());
         let (is_left_behind, is_away) = (replica.is_left_behind(), replica.turns_clients_away());
         let conditions =
             Some(Conditions { is_leaderless, is_behind, is_left_behind, is_away, auth });
+        // Repeat the broadcast while there is no leader. A call survives one broadcast if it finds
+        // a leader just then, and must check again if that leader is gone by the next round.
         if is_leaderless || *sender.borrow() != conditions {
             sender.send_replace(conditions);
         }

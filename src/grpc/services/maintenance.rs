@@ -84,6 +84,8 @@ pub async fn alarm(call: Call, request: AlarmRequest) -> Result<AlarmResponse> {
             alarms.push(named);
         }
         AlarmAction::Deactivate => {
+            // NOSPACE cannot be cleared for a member that still lacks room, because it would be
+            // listed again immediately. The member ID 0 stands for any member.
             let mut full = members_without_room(&call).await.into_iter();
             let full = full.find(|id| [0, *id].contains(&request.member_id));
             if let Some(id) = full.filter(|_| kind != AlarmType::Corrupt) {
@@ -105,6 +107,11 @@ pub async fn alarm(call: Call, request: AlarmRequest) -> Result<AlarmResponse> {
 }
 
 /// Returns the members that lack quota, disk space or memory and so block writes through this one.
+///
+/// A full member does not count while writes succeed without it. So the full members are listed
+/// only if this member's health shows that writes fail for lack of room: on its own disk, in its
+/// own memory, or at the leader or in every quorum (`OthersFull`). A shortage of quota or memory
+/// also lists this member itself, since `full_members` need not include it then.
 async fn members_without_room(call: &Call) -> BTreeSet<u64> {
     let (v3, health) = (call.v3(), call.state().observe_health(None).await);
     let is_short = health.has(Cause::Quota) || health.has(Cause::Memory);

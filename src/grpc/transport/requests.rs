@@ -101,7 +101,8 @@ struct State {
     /// The received bytes, of which those from `start` on are unread.
     buffer: Vec<u8>,
     start: usize,
-    /// How many unread bytes the window has already been opened for.
+    /// How many unread bytes the window has already been opened for. They all belong to the next
+    /// message, so taking that message resets the count.
     released_bytes: usize,
     /// The size of the large message that the `message` field covers, or 0 once it is taken.
     covered_bytes: usize,
@@ -183,6 +184,7 @@ impl Inbox {
         let (length, is_compressed) = self.0.borrow().prefix(is_gzip)?;
         let bytes = PREFIX_BYTES + length;
         if bytes > SMALL_BYTES {
+            // The inflated size is not known yet, so also reserve for the largest allowed message.
             let inflated_bytes = if is_compressed { self.0.borrow().max_message_bytes } else { 0 };
             Box::pin(self.receive_large(bytes, bytes + inflated_bytes)).await?;
         } else {
@@ -190,6 +192,7 @@ impl Inbox {
         }
         RECEIVED_BYTES.inc_by(bytes as u64);
         let message = self.0.borrow_mut().take(bytes);
+        // Any other call has exactly one request, so its body must end here.
         if shape != Shape::Duplex && receive(1).await? {
             return Err(not_one_message());
         }
@@ -220,6 +223,9 @@ impl Inbox {
         Ok(message)
     }
 
+    /// Waits for `reserved_bytes` of memory, and then for the rest of a message of size `bytes`.
+    /// The window stays closed during the first wait, so the client can send at most
+    /// `STREAM_WINDOW_BYTES`. Only the second wait counts against the client's `REQUEST_TIMEOUT`.
     async fn receive_large(&self, bytes: usize, reserved_bytes: usize) -> Result<(), Error> {
         self.release_message();
         // Watch for errors while waiting. h2 buffers a failed call's frames outside the budgets.
