@@ -47,9 +47,15 @@ impl Gate {
     }
 }
 
-/// Middleware that checks the caller's etcd login. If `needs_quorum` holds, a write is checked
-/// once, after this member has caught up with the leader. Any other request is checked against the
-/// local state before it runs and again afterwards, each time only if authentication is enabled.
+/// Middleware that checks the caller's etcd login. A lagging member may not know yet that a right
+/// was revoked, or that authentication was enabled. So a request is checked in one of two ways:
+///
+/// - A write for which `needs_quorum` holds is checked once, after this member has caught up with
+///   the leader. A later check could not undo it.
+/// - Any other request is checked against the local state before it runs and again afterwards, each
+///   time only if authentication is enabled by then. A linearizable read makes the member catch up,
+///   so the second check sees current rights and can still withhold the response.
+///
 /// Rare paths are boxed, to keep each request's future small.
 pub(crate) async fn require_root(
     gate: Option<Rc<Gate>>,
@@ -63,6 +69,7 @@ pub(crate) async fn require_root(
     {
         service::clients::hang_up().await;
     }
+    // `requires_login` also holds while `--root-password-file` has yet to enable authentication.
     let (has_users, is_enabled) = (!v3.auth().is_empty(), v3.requires_login());
     // Whether the login is checked against state that is confirmed to be current.
     let is_confirmed = !is_read(request.request()) && needs_quorum(request.request(), has_users);
@@ -107,14 +114,17 @@ fn is_read(request: &HttpRequest) -> bool {
 }
 
 /// Whether this member must catch up with the leader before it authorizes a write. The write's Raft
-/// entry names no user, so permissions must be current beforehand. A restore step always needs
-/// this: ending a restore changes the users, so the login cannot be checked afterwards.
+/// entry names no user, so the state machine cannot check it. Authentication cannot be enabled
+/// without users, so a member that knows of none skips this round trip. A restore step always needs
+/// it: ending a restore changes the users, so the login cannot be checked afterwards.
 fn needs_quorum(request: &HttpRequest, has_users: bool) -> bool {
     // An injected fault must be removable without a quorum.
     let injects_faults = || route(request).is_some_and(|route| route.path.starts_with("/chaos"));
     request.match_info().as_str() == "/v2/admin/restore" || has_users && !injects_faults()
 }
 
+/// Checks the login before the request. `readmit_login` judges by the local state alone, while
+/// `admit_login` tries to catch up before it rejects, as the user may be newer than that state.
 async fn admit(client: &V3, needs_quorum: bool) -> Result<(), ApiError> {
     if !needs_quorum {
         return client.admit_login().await.map_err(rejection);

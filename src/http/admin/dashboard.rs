@@ -86,9 +86,12 @@ pub fn serves_v3(method: &str, accepts_writes: bool) -> bool {
     V3_READS.contains(&method) || method == V3_WRITE && accepts_writes
 }
 
-/// Whether a dashboard that the browser has loaded from a DNS name, not an IP address, may send
-/// this request. A hostile page could use DNS rebinding to pose as such a dashboard, so this holds
-/// only for v3 reads and, with `may_write`, for writes of keys.
+/// Whether a request with an `Origin` header may use a DNS name. The cross-site guard otherwise
+/// rejects that, because a hostile page can pose as the dashboard by DNS rebinding.
+///
+/// v3 reads have an `Origin` only because they are POSTs, so they are treated like GETs, which only
+/// the listener's `HostRule` restricts. Writes of keys need `may_write`, which the caller sets only
+/// under TLS, where rebinding is impossible.
 pub fn allows_dns_name(head: &RequestHead, may_write: bool) -> bool {
     match gateway::path(head) {
         Some(method) => V3_READS.contains(&method) || may_write && method == V3_WRITE,

@@ -30,7 +30,8 @@ struct Options {
     preserve: Option<Preserve>,
 }
 
-/// What a merge must leave intact: the keys that expire, or the v3 history.
+/// What the batch must leave intact: in a merge, the keys that expire; in a restore that blocks
+/// clients, the v3 history, which importing keys with their old revisions would compact.
 #[derive(Clone, Copy, PartialEq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum Preserve {
@@ -77,6 +78,8 @@ pub async fn batch(request: HttpRequest, payload: web::Payload, state: State) ->
     if options.run != mark {
         return Err(ApiError::Conflict(RestoreMark::ENDED.into()));
     }
+    // A merge writes v3 keys as ordinary puts, which an alarm can block, so fail before any write.
+    // A restore that blocks clients normally uses an import command, which alarms do not block.
     let has_alarm = state.service.v3().is_some_and(|v3| !v3.alarms().is_empty());
     if has_alarm && work.v3.is_some() && mark.admits(None) {
         return Err(ApiError::Conflict(
@@ -92,6 +95,8 @@ pub async fn batch(request: HttpRequest, payload: web::Payload, state: State) ->
         }
         stage_users(&state, mark, auth).await?;
     }
+    // `keeps_expiring` replaces only keys without a TTL or a lease, because the others may be locks
+    // that clients hold. With `keep`, nothing is replaced, so that check is not needed.
     let mode = ImportMode {
         keeps_expiring: !options.keep && options.preserve == Some(Preserve::Expiring),
         keeps_history: options.preserve == Some(Preserve::History),
