@@ -204,11 +204,15 @@ pub fn start_proposer(
     for url in deployment.peers.values() {
         spawn_background(net::dns::keep_fresh(url.host().to_owned()));
     }
+    // If too many stores are torn, self-repair waits for all acceptors. An operator ends that wait
+    // by starting a node without self-repair, and `finish_resumption` carries this out.
     if deployment.self_repair {
         spawn_background(acceptors.clone().repair(absence_timeout));
     } else {
         spawn_background(acceptors.clone().finish_resumption());
     }
+    // If a scrub finds corruption in this node's acceptor, repair it only once the others can do
+    // without it. `take_turn` checks that, and removes the acceptor from the configuration.
     if let Some((id, _)) =
         links.own.filter(|_| deployment.self_repair && deployment.actors.raft.is_none())
     {

@@ -1,5 +1,12 @@
 //! Divides the process's file descriptors among its listeners. A cap is a connection limit, and it
 //! applies to the whole node, whichever threads serve the connections.
+//!
+//! With N as the size of one cap, the available descriptors are divided as follows:
+//!
+//! - Each of the `CAPS` caps gets N for its ordinary connections.
+//! - At least N more are kept for sockets that are being rejected or closed, which hold no slot.
+//! - The rest become slots for connections that watch keys, up to `MAX_WATCHERS`. All listeners
+//!   share these slots. A connection that uses one is *beyond* its listener's cap.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
@@ -42,10 +49,9 @@ impl<'a> Descriptors<'a> {
         self.cap_with(0, None)
     }
 
-    /// Returns a connection limit with extra slots for connections that watch keys. The slots are
-    /// the descriptors that remain after `CAPS` caps, and one more cap for rejected connections.
-    /// Other connections may borrow unused slots if memory allows. Fault injection (`has_chaos`)
-    /// halves the slots, because it holds a second descriptor per connection.
+    /// Returns a connection limit with extra slots for connections that watch keys. Other
+    /// connections may borrow unused slots if memory allows. Fault injection (`has_chaos`) halves
+    /// the slots, because it holds a second descriptor per connection.
     pub fn cap_with_watchers(self, has_chaos: bool, metrics: Option<&Metrics>) -> Cap {
         let remaining = self.count.saturating_sub((CAPS + 1) * self.connections());
         self.cap_with((remaining / if has_chaos { 2 } else { 1 }).min(MAX_WATCHERS), metrics)
@@ -88,8 +94,12 @@ pub struct Cap {
 
 impl Cap {
     /// Counts an accepted socket, or returns `None` if too many are open. The limit is the cap,
-    /// plus the connections admitted beyond it, plus a share of the unused descriptors for
-    /// connections that are being rejected or closed. Those close early if that share is used up.
+    /// plus this cap's connections beyond it, plus a `share` for sockets that are being rejected or
+    /// closed. `spare`, minus the connections beyond any cap, is split evenly among the caps.
+    ///
+    /// The share is at least 1, so that a full listener can still accept a socket, and then evict a
+    /// connection or reject the new one. At the limit, rejected and evicted connections are told to
+    /// close without waiting for their clients.
     pub fn count_socket(&self) -> Option<CountedSocket> {
         let (connections, cap) = (&self.connections, self.connections.cap());
         let share = self.spare.saturating_sub(connections.beyond_cap_anywhere()) / CAPS;

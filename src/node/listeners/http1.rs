@@ -147,6 +147,10 @@ impl Checks {
     }
 
     /// Checks limits, host and access. For v3, the gateway checks access per method instead.
+    ///
+    /// Two checks keep web pages out. `guard` rejects other sites' requests, and requests that have
+    /// an `Origin` and use a DNS name. After DNS rebinding, a page's GET counts as same-origin and
+    /// has no `Origin`, so `hosts` checks the name of every plaintext request as well.
     fn check(&self, request: &ServiceRequest, is_v3: bool) -> Result<(), ApiError> {
         Connections::check(request.request())?;
         let is_tls = request.conn_data::<WithTls>().is_some();
@@ -173,11 +177,14 @@ impl Checks {
         let (Routes::Clients(_, routes), Some(apis)) = (&self.site.routes, &self.apis) else {
             // This is a peer listener. etcd's `member update` can give a member a host name that
             // its own settings lack, so the peers of `gryadka-etcd` may POST under any name.
+            // Only that binary turns `names_callers` off.
             return is_health_check(&[], head) || is_programs_post && !self.site.names_callers;
         };
         if is_health_check(routes, head) {
             return true;
         }
+        // `Authorization` is not verified here. This mark makes `require_root` verify it even on a
+        // route that is otherwise open.
         request.extensions_mut().insert(NeedsLogin);
         let has_logins =
             apis.users.is_some() || apis.state.service.v3().is_some_and(|v3| v3.requires_login());

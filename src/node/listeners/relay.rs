@@ -75,7 +75,8 @@ impl Relay {
         });
         let ((head, mut body), (reader, writer)) = (request.into_parts(), near.split());
         // A streamed response, such as a watch, holds three sockets: the client's and the pair.
-        // Count them against the separate limit for watchers, so that they crowd out no one.
+        // Count them against the separate limit for watchers, so that they crowd out no one. The
+        // HTTP/1 server does that for `far` when a watch begins, and this closure for the others.
         let join_watchers = || {
             let near = self.cap.connections.track();
             near.set_busy(true);
@@ -89,6 +90,8 @@ impl Relay {
             _ = poll_fn(|context| response.poll_reset(context)) => return Ok(()),
             Err(error) = &mut sending => return Err(io::Error::other(error)),
         };
+        // The response may begin before the request has ended. If its length is known, stop
+        // forwarding and discard the rest. Otherwise it is a stream, and both directions continue.
         let is_empty =
             head.method == Method::HEAD || reader.decoder().message_type() == MessageType::None;
         if is_empty || reply.headers.contains_key("content-length") {
@@ -127,6 +130,8 @@ async fn send_request(
     let is_chunked = !body.is_end_stream() && !head.headers.contains_key("content-length");
     // Frames are copied out as they arrive, because h2 needs far more memory for a small frame than
     // its size. Flow control bounds the copy: the window reopens only once `unsent` is empty.
+    // Body bytes collect in `received`, and move to `unsent` whenever that has been written.
+    // `taken` counts the body bytes of the latest move, by which the window then reopens.
     let (mut unsent, mut taken, mut has_ended) = (encode(head, host, is_chunked), 0, false);
     let mut received = BytesMut::new();
     loop {

@@ -88,6 +88,8 @@ fn require_for(
 ) -> Result<Vec<String>, TlsError> {
     let urls = [deployment.peer_url(), deployment.client_url(), deployment.admin_url()];
     let hosts = urls.iter().flatten().map(|url| url.host().to_owned());
+    // Require only the advertised hosts that the certificate already has. That cannot fail now, but
+    // for `Peer` the TLS layer remembers `names`, and rejects a reload that lacks one.
     let (mut names, mut missing): (Vec<_>, Vec<_>) = hosts.partition(|host| tls.has_name(host));
     if purpose == Purpose::Peer {
         names.push(name.to_owned());
@@ -101,6 +103,10 @@ fn require_for(
 }
 
 /// The host by which peers reach this node. `None` if they may use a DNS name that it cannot know.
+///
+/// A Raft replica finds its own URL in the member list, and the `host` setting states the host
+/// outright. Otherwise, if this node listens on one address and lists all its peers by IP address,
+/// they are assumed to list it by that address too.
 fn dialed_host(deployment: &Deployment) -> Option<String> {
     let uses_addresses = !deployment.listen.peer?.ip().is_unspecified()
         && !deployment.peers.is_empty()

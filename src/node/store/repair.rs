@@ -67,8 +67,9 @@ impl Repair {
         open: impl Fn(&mut NodeDisk) -> Result<(Store, bool), StartError>,
         unopened: impl Fn(OpenError) -> StartError,
     ) -> Result<(Option<Store>, Mode), StartError> {
-        // This initial error applies if the plan neither verifies nor opens the store, because the
-        // record says that it has diverged.
+        // `store` holds the opened store, or else the latest reason why it is unusable. The initial
+        // reason applies if the record says that the store has diverged, because the plan then
+        // neither verifies nor opens it.
         let (directory, why) = (
             disk.directory().display().to_string(),
             "its state differs from that of the others".into(),
@@ -227,7 +228,8 @@ impl Repair {
         }
     }
 
-    /// Registers a handler that starts a repair when corruption is found.
+    /// Registers a handler that starts a repair when corruption is found. A scrub calls it with
+    /// `is_certain`. Any other storage error counts only if the store itself reports corruption.
     fn guard(&self, disk: Disk, corruption: &CorruptionHandler) {
         let repair = self.clone();
         corruption.set_repair(move |is_certain| {
@@ -249,6 +251,10 @@ impl Repair {
             was_admitted |= replica.take_admission();
             let urls = members.membership.nodes().map(|(id, it)| (*id, it.peer_url.clone()));
             let urls = BTreeMap::from_iter(urls);
+            // `note_whole` ends a repair and may delete the store that was set aside. So call it
+            // only while this replica is a member, has no reason to distrust its store (`doubt`),
+            // and a quorum has confirmed that the store is current (`takes_part`). There is news to
+            // record only after a change of members, or after a leader has admitted the new store.
             if let Some(cluster) = cluster.get().filter(|_| was_admitted || urls != recorded)
                 && replica.doubt().is_none()
                 && replica.takes_part()
