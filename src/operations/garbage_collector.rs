@@ -78,7 +78,8 @@ struct Progress {
     highest: Cell<TombstoneFloor>,
     /// The number of tombstones of reserved keys, which are never removed.
     reserved: Cell<u64>,
-    /// Tombstones created before this time have been removed. `None` while there is no backlog.
+    /// An estimate of the time before which all tombstones have been removed, so the time since
+    /// then is how long the backlog has waited. `None` while there is no backlog.
     clean_until: Cell<Option<Instant>>,
     /// Whether the latest sweep was abandoned. This node then pauses, so that another can try.
     has_failed: Cell<bool>,
@@ -152,6 +153,7 @@ impl Collector {
             && newest.collected.watermark_since().is_some()
         {
             turn.rival_seen_at = Some(Instant::now());
+            // The rival sweeps the backlog, if there is one, so its waiting time starts over.
             progress.clean_until.set(progress.clean_until.get().and(turn.rival_seen_at));
         }
         turn.age = turn.age.max(Some(newest.age));
@@ -159,6 +161,9 @@ impl Collector {
         // Wait until the backlog is a period old: a new one may be only the registers of writes in
         // flight, which have a promise but no value yet.
         let is_old = progress.clean_until.get().is_some_and(|it| it.elapsed() >= self.period());
+        // A working collector raises a watermark about once per period plus one poll, and
+        // `standby` is twice that. After a failed sweep this node waits for two standbys, so that
+        // the others' standby ends first.
         let standby = (self.period() + self.interval()) * 2;
         if progress.has_failed.take() {
             turn.failed_at = Some(Instant::now());
@@ -172,6 +177,7 @@ impl Collector {
         } else if !is_old || turn.next_at.is_some_and(|at| Instant::now() < at) {
             return Ok(());
         }
+        // Record the age that this watermark will get, so that it is not mistaken for a rival's.
         turn.age = turn.age.max(Some(newest.age.next_in(newest.epoch)));
         // Set the watermark well above the highest ballot seen, to cover unseen ballots too.
         let seen = progress.highest.get().max(newest.floor);
@@ -246,7 +252,9 @@ impl Collector {
                 sleep(self.interval() * 2).await;
             }
             progress.has_failed.set(!is_complete);
-            // After a full sweep that left little behind, count the old tombstones as gone.
+            // A tombstone is due once a later watermark has stood for the retention, and watermarks
+            // are a period apart. So after a full sweep, count the tombstones older than the sum of
+            // both as gone, unless it left behind more than it removed and more than a batch.
             if is_due && is_complete && total.left <= total.removed.max(BATCH_KEYS) {
                 let clean = began.checked_sub(self.retain() + self.period());
                 progress.clean_until.update(|since| since.and(since.max(clean)));
@@ -254,8 +262,9 @@ impl Collector {
         }
     }
 
-    /// The acceptor to sweep next: the one with the most tombstones. `None` if an acceptor that was
-    /// already swept has about as many.
+    /// The acceptor to sweep next: the one with the most tombstones. A sweep lists one acceptor's
+    /// tombstones, but removes them from all. So another sweep pays only for an acceptor that has
+    /// tombstones which the `swept` ones lack. `None` unless its count exceeds theirs by over 1/16.
     async fn next_holder(&self, swept: &[AcceptorId], progress: &Progress) -> Option<AcceptorId> {
         self.wait_for_acceptors(progress).await;
         let dead = progress.dead.borrow();
@@ -346,6 +355,7 @@ fn due_keys(page: ListPage, progress: &Progress) -> impl Iterator<Item = Key> {
         let (counter, index) = (entry.accepted.counter, entry.record.modified_index);
         let floor = TombstoneFloor { counter, index };
         progress.highest.update(|highest| highest.max(floor));
+        // `max` works field by field, so this requires both numbers to be within their bounds.
         progress.due.get().is_some_and(|due| due.max(floor) == due).then_some(entry.key)
     })
 }

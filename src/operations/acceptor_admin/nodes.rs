@@ -70,7 +70,8 @@ impl AcceptorAdmin {
         Ok((registers.into_iter().map(|register| register.entry.key).collect(), end))
     }
 
-    /// Part of a directory, with the guarantees of a [`Listing`](caspaxos::Listing).
+    /// Part of a directory, with the guarantees of a [`Listing`](caspaxos::Listing). Unlike
+    /// `nodes`, it does not read undecided keys, so it may show a write that never takes effect.
     pub(crate) async fn directory_page(&self, request: PageRequest) -> Result<Page, RequestError> {
         let (prefix, began) = (request.prefix(), Instant::now());
         let (mut page, mut scanned) = (PageBuilder::new(request, None), None);
@@ -79,6 +80,8 @@ impl AcceptorAdmin {
             let (mut after, skips_contents) = page.position();
             after.extend(skips_contents.then_some(char::MAX));
             let after = Key::try_from(&after[..after.floor_char_boundary(Key::MAX_BYTES)]).ok();
+            // The page's position does not advance over tombstones, but `scanned`, the end of the
+            // previous scan, does. Continue after whichever is further.
             let (registers, end) = self.scan(&prefix, after.max(scanned)).await.map_err(failed)?;
             for register in registers {
                 if register.entry.record.is_live() && !page.is_full() {

@@ -83,12 +83,14 @@ impl AcceptorAdmin {
                 now.repairing().is_some_and(|target| now.accept.acceptors.contains(&target.id));
             let limit = if is_filling { MAX_FILLING_TIMEOUT } else { MAX_RESCAN_TIMEOUT };
             // Act if nothing has begun, if we made the latest step, or after the takeover timeout.
+            // Steps are safe however many proposers try them, so turns only avoid repeated work.
             let has_begun =
                 now.repairing().is_some() || now.resumption().is_some() || now.awaits_torn_rescan();
             let is_its_turn = !has_begun
                 || own == now.epoch
                 || seen.1.elapsed()
                     > limit.min(TAKEOVER_TIMEOUT + TIME_PER_KEY.mul_f64(rescanned as f64));
+            // `Ok` skips the pause before the next poll. `Err` is a failure or a reason to wait.
             let done = match next {
                 Next::Wait(why) | Next::Halt(why) => Err(why),
                 Next::Step(step) if is_its_turn => {
@@ -120,7 +122,9 @@ impl AcceptorAdmin {
         }
     }
 
-    /// Ends a resumption after torn tails that the node finds when it starts without self-repair.
+    /// Runs instead of `repair` on a node without self-repair. If the node starts while torn stores
+    /// make the cluster wait for all acceptors, this ends the wait: after a rescan if all respond,
+    /// and otherwise without one. Turning self-repair off is how an operator accepts that risk.
     pub(crate) async fn finish_resumption(self) {
         let mut warning = RepeatedWarning::default();
         loop {
@@ -207,7 +211,9 @@ impl AcceptorAdmin {
     ) -> Result<Epoch, String> {
         let ends_torn_rescan = step.is_rescanned && now.awaits_torn_rescan();
         if step.is_rescanned {
-            // Reads are enough while the acceptor under repair is in neither list.
+            // Before the wipe, the target is in neither the prepare nor the accept list, and reads
+            // are enough to leave each value on a quorum of the others. Once it is readmitted, it
+            // also needs the values that a quorum already holds, and only a rewrite sends those.
             let rewrites = now.repairing().is_none_or(|it| now.acceptors().any(|id| *id == it.id));
             let rewriting = AcceptorAdmin { rewrites, ..self.clone() };
             let show_progress = async {
@@ -245,6 +251,8 @@ impl AcceptorAdmin {
 fn awaited_copy(cluster: ClusterId, now: &Configuration, statuses: &Statuses) -> Option<String> {
     let id = now.repairing()?.id;
     let status = statuses.get(&id)?;
+    // The acceptor saves its copy before it adopts a configuration. So build the call that would
+    // announce `now`, without sending it, and ask the acceptor's own rule whether it needs a copy.
     let fence = Fence { epoch: now.epoch, configuration: Some(now.clone()), ..Fence::default() };
     let request = Request::Membership(MembershipRequest::RaiseFence { fence });
     let call = Call { cluster: Some(cluster), epoch: now.epoch, age: status.fence.age, request };
