@@ -87,12 +87,16 @@ pub fn recover(
         let revision = revision_floor(highest, bump, now)?;
         let of_v3 = width_warning(highest as u64, revision as u64);
         let of_v2 = width_warning(store.highest_index()?, floor);
+        // All three warnings have the same text, so show it only once.
         warning.take().or(of_v2).or(of_v3).into_iter().for_each(&warn);
+        // The new cluster first applies the whole Raft log, which may take it beyond `highest`. Its
+        // v3 revision then becomes the higher of its own and `revision`, plus `skip`. With `None`,
+        // the revision and the history stay as they are.
         let (revision, skip) = match bump {
             _ if bump.count() == 0 => (None, 0),
-            // The v3 revision continues `skip` above both `revision` and the Raft log's writes. So
-            // pass the count as `skip`, since `highest` omits the entries not applied yet.
+            // An exact bump must count from the end of the log, so it goes into `skip`.
             Bump::Exactly(count) => (Some(highest), count as i64),
+            // The floor already allows for the bump, and 1 is the smallest valid `skip`.
             Bump::AtLeast(_) => (Some(revision), 1),
         };
         let url = Some(actor.peer_url().to_string());

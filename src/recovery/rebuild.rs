@@ -67,7 +67,8 @@ pub struct RebuildPlan {
 }
 
 impl RebuildPlan {
-    /// Checks that `cluster` has a quorum and is the member's cluster. Changes nothing.
+    /// Checks that `cluster` has a quorum and is the member's cluster. Changes nothing. `known`
+    /// holds the members that the old member's own settings list.
     pub async fn new(
         cluster: &Operator,
         old_id: ReplicaId,
@@ -78,6 +79,9 @@ impl RebuildPlan {
         let is_known = |(id, at): (&ReplicaId, &String)| {
             known.get(id).is_some_and(|url| peer_url(&url.to_string()) == *at)
         };
+        // The member's data may be lost, so addresses identify its cluster. Either the cluster
+        // lists its URL, under the old ID or under the replacement's. Or the member has been
+        // removed, as by an interrupted run, and another member matches its entry in `known`.
         let is_listed = members.values().any(|at| *at == url);
         let is_removed = !members.contains_key(&old_id) && members.iter().any(is_known);
         if !is_listed && !is_removed {
