@@ -76,6 +76,8 @@ impl Output {
     /// Queues whole lines, or drops them if the queue is full.
     pub fn push(&self, lines: &[u8]) {
         let mut state = lock(&self.0.state);
+        // After a drop, keep dropping until the thread takes the batch. The gap then lies at the
+        // batch's end, where one marker can stand for all of it.
         if state.dropped == 0 && state.waiting.len() < MAX_WAITING_BYTES {
             state.waiting.extend_from_slice(lines);
         } else {
@@ -100,6 +102,7 @@ impl Output {
     fn wait(&self, timeout: Duration) -> bool {
         let mut state = lock(&self.0.state);
         let has_more = !state.waiting.is_empty() || state.dropped > 0;
+        // Wait for the batch that the thread took last, or for the next one if lines are queued.
         let batch = state.taken + u64::from(has_more);
         state.is_awaited |= has_more;
         self.0.has_work.notify_one();
@@ -122,10 +125,13 @@ impl Output {
                 is_torn = bytes[..written].last().is_some_and(|last| *last != b'\n');
                 written
             };
+            // Writes the marker for `count` lost lines, and returns how many remain unreported.
             let mark = |count: u64, write: &mut dyn FnMut(&[u8]) -> usize| {
                 let line = marker(count);
                 if count == 0 || write(line.as_bytes()) == line.len() { 0 } else { count }
             };
+            // No line may follow a gap that has no marker. So if the earlier marker still cannot be
+            // written, this batch is lost too.
             unmarked = mark(unmarked, &mut write);
             let written = if unmarked == 0 { write(&lines) } else { 0 };
             let failed = count_lines(&lines[written..]);

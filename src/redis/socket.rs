@@ -50,6 +50,8 @@ pub(super) struct Socket {
     request_memory: Option<Reservation>,
     /// The memory reserved for the output buffer's peak size, until the buffer is empty again.
     reply_memory: Reservation,
+    /// The size of that reservation, or 0 without one. It does not shrink as replies are sent,
+    /// because the buffer keeps its allocation.
     peak_output_bytes: usize,
     /// Tracks how fast the client reads, while a reply with reserved memory is being sent.
     transfer: Option<Transfer>,
@@ -185,6 +187,9 @@ impl Socket {
     }
 
     /// Sends the earlier replies, then reserves memory for the reply at offset `start` of `output`.
+    /// Sending first frees their reservation, so that the connection does not wait for a budget of
+    /// which it holds a part. The reply counts against `backlog` meanwhile, and is dropped on any
+    /// failure.
     async fn wait_for_memory(&mut self, start: usize) -> Result<(), RequestError> {
         let reply = self.output.split_off(start);
         let node = self.node.clone();
@@ -261,7 +266,8 @@ impl Socket {
         if self.needs_flush {
             ready!(Pin::new(&mut self.stream).poll_flush(context))?;
             self.needs_flush = false;
-            // Free a buffer that has grown large, so that an idle connection holds little.
+            // Free a buffer that has grown large, so that an idle connection holds little. On an
+            // empty buffer, `try_reclaim` tests whether the allocation is at least that large.
             if self.output.try_reclaim(4 * SMALL_BYTES) || self.peak_output_bytes > 0 {
                 (self.output, self.peak_output_bytes) = (BytesMut::new(), 0);
                 self.reply_memory.shrink_to(0);

@@ -128,7 +128,11 @@ struct Client {
 }
 
 /// Whether the client has abandoned its commands: it has closed the socket, and a grace period has
-/// passed after `since`. Records that in `pipeline`, so it stays true.
+/// passed after `since`. The grace period is for tools such as `nc -N`, which close their side
+/// right after sending, but still wait for the replies.
+///
+/// A true result is recorded in `pipeline`, so it stays true. The pipeline then cancels writes that
+/// would delete a key or shorten its TTL, because a late one could free another client's lock.
 fn has_gone(pipeline: &Pipeline<Tag>, socket: &Socket, since: Since) -> bool {
     if socket.has_closed() && since.is_old() {
         pipeline.on_client_gone();
@@ -212,10 +216,14 @@ impl Client {
     /// reason to close: eviction, the receive timeout, or an outage while the client is idle.
     async fn receive(&mut self) -> io::Result<Next> {
         let is_incomplete = !self.socket.input.is_empty() || self.parser.held_bytes() > 0;
+        // Commands carry no send time. The pipeline infers it from the moments at which no input
+        // was waiting, in order to cancel writes that have been delayed for too long.
         let asks_again = self.pipeline.on_waiting(|| is_incomplete || self.socket.has_input());
         let is_sent = self.socket.try_send().await?;
         self.unsent_since = None;
         let is_authenticated = self.is_authenticated();
+        // `is_idle` means that no command is in flight, and `is_sent` that no reply is buffered.
+        // Announcements and closing for an outage wait for both, so that they follow all replies.
         let (parsed_bytes, is_idle) = (self.parsed_bytes(), !self.pipeline.has_started());
         // Reserve memory for a large request. Before a login, the parser allows only small ones.
         let holds_memory = is_authenticated
@@ -223,7 +231,8 @@ impl Client {
                 Ok(holds_memory) => holds_memory,
                 Err(rejection) => return Ok(self.close_with(explain(&rejection).1).await),
             };
-        // The timeout runs only while the client has yet to log in or to complete a request.
+        // The timeout runs only while the client has yet to log in or to complete a request. It
+        // also runs while a large open transaction holds reserved memory, which others may need.
         let is_awaited = is_incomplete || holds_memory || !is_authenticated;
         self.deadline =
             is_awaited.then(|| self.deadline.unwrap_or_else(|| Instant::now() + RECEIVE_TIMEOUT));
@@ -305,6 +314,8 @@ impl Client {
         // would restart the grace period (see `has_gone`) of a write that follows it.
         self.has_gone();
         self.since = Since::now();
+        // If more commands are waiting, their replies may share this write, but only for
+        // `MAX_REPLY_DELAY`. If none are, nothing is held back.
         if !self.socket.input.is_empty() || self.has_parsed_ahead || self.pipeline.has_unstarted() {
             let now = Instant::now();
             if now - *self.unsent_since.get_or_insert(now) >= MAX_REPLY_DELAY {

@@ -9,6 +9,10 @@
 //! A *renewal* only lengthens a TTL, as for a lock, and may overtake that queue. Whether a command
 //! is a renewal shows only when it runs, so it is sent early as an *attempt*, which has no effect
 //! otherwise.
+//!
+//! The pipeline cancels a write that would delete a key or shorten its TTL once the client has
+//! gone, because a late write could free another client's lock. `has_gone` tells it of a
+//! disconnect, so it is called before a group starts and polled while a write waits.
 
 use std::future::pending;
 use std::io;
@@ -37,7 +41,8 @@ impl Client {
             let reply = self.conclude(&Subject::of(&mut request), Instant::now(), Ok(denial));
             return self.enqueue_reply(reply).await;
         }
-        // If the request cannot join the open group, queue that group, or else start it.
+        // If the request cannot join the open group, make way for a new one. With the order `key`
+        // there is no queue, so `queue` returns false and the open group starts instead.
         if !self.pipeline.takes(&request) && !self.pipeline.queue() {
             self.start_group().await?;
         }
@@ -63,6 +68,7 @@ impl Client {
             self.push(reply, protocol, false).await;
             return self.note_reply().await;
         }
+        // `add_reply` returns whether the open group is now full, and must be queued or started.
         if self.pipeline.add_reply(reply, Tag { subject: None, protocol }) && !self.pipeline.queue()
         {
             Box::pin(self.start_group()).await?;
@@ -108,7 +114,9 @@ impl Client {
         // Called for its side effect: it records a disconnect before the group starts.
         self.has_gone();
         match self.pipeline.start() {
+            // The group has only ready replies, has run as a renewal, or has been cancelled.
             None => {}
+            // The previous command has failed and the outage continues, so fail without waiting.
             Some(Start::Alone(number, _) | Start::Concurrent(number, ..))
                 if self.outages.is_failing() =>
             {
@@ -120,6 +128,7 @@ impl Client {
                 self.pipeline.on_ended(number, Ok(Reply::error(REVOKED)).into());
             }
             Some(Start::Alone(number, request)) => {
+                // On CASPaxos, this runs the prepare phase early for the next groups' keys.
                 self.server.api.queues.expect_writes(self.pipeline.upcoming_writes());
                 self.run_alone(number, request).await;
             }
@@ -197,6 +206,8 @@ impl Client {
             while let Some(output) = self.pipeline.next_output() {
                 self.carry_out(output).await?;
             }
+            // Forget requests whose results the pipeline no longer needs, such as reads that it has
+            // repeated.
             self.in_flight.skip_to(self.pipeline.awaited());
             next = self.in_flight.next().now_or_never();
             if next.is_none() {
