@@ -142,7 +142,9 @@ impl Registers {
 
     /// Applies the write that `change` returns, if any, and returns the states before and after.
     /// `change` gets the current state, whose TTL is the full and not the remaining one, and the
-    /// index of the write that started that TTL. `size_bytes` estimates the value to be written.
+    /// index of the write that started that TTL. A state that was read has the remaining TTL
+    /// instead, and comes with its own index, so that no older state's TTL is taken for it.
+    /// `size_bytes` estimates the value to be written.
     ///
     /// `change` runs on the proposer's loop, so it must be quick and must not panic. It may be
     /// called several times, but only its result for the returned state takes effect.
@@ -160,7 +162,7 @@ impl Registers {
         let mut absent = None;
         let exact = async || {
             let state = self.read(key.clone()).await?;
-            let Some(write) = change(state.clone(), 0) else {
+            let Some(write) = change(state.clone(), state.index) else {
                 absent = Some(state).filter(|state| state.value.is_none());
                 return Ok(Cost::default());
             };
@@ -190,7 +192,7 @@ impl Registers {
         accountant.settle(cost, cost_between(name_bytes, &before, &after));
         // The function above skips an oversized value but cannot fail, so report the error here.
         if before.index == after.index
-            && let Some(skipped) = change(before.clone(), 0)
+            && let Some(skipped) = change(before.clone(), before.index)
         {
             value_bytes(&skipped)?;
         }
@@ -326,5 +328,75 @@ fn value_bytes(write: &Write) -> Result<usize, RequestError> {
         }
         Write::Set(value, _) => Ok(value.len()),
         Write::Renew(_) | Write::Delete => Ok(0),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Mutex;
+
+    use futures::FutureExt;
+    use futures::future::ready;
+    use health::capacity::Stage;
+    use os::lock;
+
+    use super::*;
+
+    const RENEWED_AT: u64 = 7;
+
+    /// A cluster whose key was renewed for 30 s by its latest write.
+    struct Renewed;
+
+    impl Proposers for Renewed {
+        fn level_and_mark(&self) -> (FeatureLevel, RestoreMark) {
+            (FeatureLevel::NEWEST, RestoreMark::default())
+        }
+
+        fn unix_ms(&self) -> Option<i64> {
+            None
+        }
+
+        fn index_floor(&self) -> u64 {
+            0
+        }
+
+        fn catch_up(&self) -> LocalBoxFuture<'_, Result<(), RequestError>> {
+            ready(Ok(())).boxed_local()
+        }
+
+        fn run(
+            &self,
+            _: Key,
+            _: Operation,
+            _: Admission,
+        ) -> LocalBoxFuture<'_, Result<(KeyResponse, Leases), RequestError>> {
+            let record =
+                Record { value: Some("v".into()), created_index: 1, modified_index: RENEWED_AT };
+            let outcome = kv::apply(&record, &Command::Get, RENEWED_AT);
+            let left = Some(Ttl::from_seconds(30));
+            let leases =
+                Leases { remaining_before: left, remaining_after: left, ..Leases::default() };
+            ready(Ok((KeyResponse { outcome, index: RENEWED_AT, position: None }, leases)))
+                .boxed_local()
+        }
+    }
+
+    /// A batch applies the time left of an older state unless the countdown has begun since.
+    #[tokio::test]
+    async fn a_renewal_is_not_hidden_from_a_change_while_memory_is_tight() {
+        let admitter = Admitter::new(Arc::default());
+        let shared_account = &admitter.context.accountant.shared_account;
+        shared_account.update(|account| account.quorum_stage = Some(Stage::Tight));
+        let registers =
+            Registers { admitter, proposers: Some(Arc::new(Renewed)), awaits_restore: false };
+        let calls = Arc::<Mutex<Vec<_>>>::default();
+        let recorded = calls.clone();
+        let change = move |state: State, started| {
+            lock(&recorded).push((state.ttl_ms, started));
+            None
+        };
+        registers.change(Key::try_from("lock").unwrap(), 0, change).await.unwrap();
+        // One call estimates the cost, and the other one looks for an oversized value.
+        assert_eq!(*lock(&calls), [(Some(30_000), RENEWED_AT); 2]);
     }
 }
