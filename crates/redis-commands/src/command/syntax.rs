@@ -10,6 +10,7 @@ use kv::MAX_VALUE_BYTES;
 
 use crate::command::{Command, SetReply, not_an_integer, parse_integer};
 use crate::execution::draft::Expiry;
+use crate::key::DATABASES;
 use crate::limits::MAX_TTL_MS;
 use crate::protocol::reply::{Reply, quoted};
 
@@ -168,7 +169,7 @@ pub(crate) fn parse<'a>(
     let command = match (name, &words[1..]) {
         ("ping", []) => return constant(Reply::Status(Bytes::from_static(b"PONG"))),
         ("ping" | "echo", [text]) => return constant(Reply::Bulk(text.clone())),
-        ("select", [number]) if integer(number)? == i64::from(database) => {
+        ("select", [number]) if integer(number)? == i64::from(database) && database < DATABASES => {
             return constant(Reply::OK);
         }
         ("select", _) => {

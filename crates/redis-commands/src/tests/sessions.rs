@@ -84,6 +84,7 @@ fn each_database_has_its_own_keys() {
     assert_eq!(register("EVAL \"redis.pcall('select', 0)\" 0 => -ERR a trans..."), "redis/.db15/k");
     for rejected in ["SELECT 16 => -ERR DB index is out of range", "SELECT x => -ERR..."] {
         assert!(register(rejected).starts_with("-ERR this connection's SELECT failed"));
+        register("MULTI => +OK\n SELECT 16 => -ERR a transaction...\n EXEC => -EXECABORT...");
         assert_eq!(register("SELECT 0 => +OK"), "redis/k");
     }
 }
