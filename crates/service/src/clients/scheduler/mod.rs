@@ -176,9 +176,9 @@ impl<W> Scheduler<W> {
     /// connections can pass its heavy ones. It could open any number of connections, so only the
     /// first half of the reserve is open to it.
     pub fn try_borrow(&mut self, holder: Holder, amount: usize, reserve: usize) -> bool {
-        // With the same holder twice, `data_memory` returns what its connection holds.
+        // With the same holder twice, `holdings` returns what its connection holds.
         let (held, reserve) = match self.held_by(holder.client) {
-            held if 2 * held > self.used => (self.data_memory(holder, holder).0, reserve / 2),
+            held if 2 * held > self.used => (self.holdings(holder, holder).0, reserve / 2),
             held => (held, reserve),
         };
         // `overdraft` is the part of the reserve that would be in use. Only borrowed amounts count,
@@ -279,7 +279,7 @@ impl<W> Scheduler<W> {
         let Some(ticket @ (waiter, _)) = self.first() else { return Vec::new() };
         let (amount, may_preempt) = (self.amount_of(&ticket), may_preempt(waiter));
         let must_yield = |other: Holder| {
-            let (own, held) = self.data_memory(waiter, other);
+            let (own, held) = self.holdings(waiter, other);
             let is_huge = may_preempt && held > own && 4 * held > self.threshold();
             (held >= 2 * (own + amount) || is_huge)
                 && !(spares_own && other.client == waiter.client)
@@ -311,13 +311,13 @@ impl<W> Scheduler<W> {
 
     /// Whether `one`, with one more unit, would hold at most `1 / factor` of what `other` holds.
     fn holds_less(&self, one: Holder, other: Holder, factor: usize) -> bool {
-        let (own, held) = self.data_memory(one, other);
+        let (own, held) = self.holdings(one, other);
         (own + 1) * factor <= held
     }
 
     /// What two holders hold, at the level at which they compete: their clients' totals if the
     /// clients differ, and otherwise their connections' amounts.
-    fn data_memory(&self, one: Holder, other: Holder) -> (usize, usize) {
+    fn holdings(&self, one: Holder, other: Holder) -> (usize, usize) {
         let held = |it: Holder| match one.client == other.client {
             true => self.held_on(it),
             false => self.held_by(it.client),
