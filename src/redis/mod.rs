@@ -9,12 +9,14 @@
 //! | `connection::commands` | runs the commands that concern the connection or the node |
 //! | `connection::pipelining` | commits the commands on keys, and writes their replies in order |
 //! | `connection::in_flight` | the commands that have no reply yet |
-//! | `connection::backlog` | detects that commands are queued for a long time |
+//! | `connection::read_ahead` | bounds the memory of commands that are read ahead of their turn |
+//! | `connection::interruptions` | the events that end a connection's wait for input |
 //! | `errors` | the error replies |
 //! | `socket` | buffers requests and replies within the memory budget |
 //! | `login` | authentication, and the keys that a client may use |
 //! | `discovery`, `peers` | Sentinel's replies and announcements, and the nodes that they name |
 //! | `info`, `scan` | the replies to `INFO`, `SCAN` and `DBSIZE` |
+//! | `accounting`, `inspection` | record commands for clients and logs, and serve `CLIENT` and `SLOWLOG` |
 //! | `metrics` | command latency and outcomes |
 //!
 //! Clients resend what a closed connection left unanswered. So the node closes a connection only
