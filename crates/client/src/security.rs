@@ -120,7 +120,8 @@ impl Credentials {
     ///
     /// awc always enforces `bounds.connect`. `nearby_limit` adds a connect timeout within that,
     /// which grows for a host that is known to be far, up to `LONGEST_LIMIT`. The DNS lookup gets a
-    /// little less than the innermost timeout, so that a slow lookup is reported as such.
+    /// little less than `nearby_limit`, or than `bounds.connect` without it, so that a slow lookup
+    /// is reported as such.
     fn tcp_client(
         &self,
         bounds: Bounds,

@@ -107,8 +107,9 @@ impl Facts {
     pub fn assess(self) -> Health {
         // The lack of space that stops writes through this member, if any. A full member still
         // passes writes on to the others. So its own disk or memory is a fault only if it cannot
-        // apply those writes (`falls_behind`), or if the cluster as a whole has no room. A
-        // displaced member falls behind for another reason, which is reported as `DataDirectory`.
+        // apply those writes (`falls_behind`), if the cluster as a whole has no room, or if it
+        // `rejects_all_writers`. A displaced member falls behind for another reason, which is
+        // reported as `DataDirectory`.
         let shortage = match self {
             Facts { is_displaced: true, .. } => None,
             Facts { falls_behind: false, is_cluster_full: false, .. } => {

@@ -55,12 +55,13 @@ const UNCALLED: &str = "its running peers cannot call it; check its peer URL, th
 impl Start {
     /// Decides whether the member is ready.
     ///
-    /// Voters call each other, so a voter that running peers have not called is *cut off*, and the
-    /// cluster cannot count on it. A member that serves has a quorum, which proves that peers run
-    /// unless it has none. For any other member, only a peer that responds as a `Member` proves it.
+    /// Voters call each other, so a voter that running peers have not called is unreachable
+    /// (`is_cut_off`), and the cluster cannot count on it. A member that serves has a quorum, so if
+    /// it has peers, some of them run. For any other member, only a peer that responds as a
+    /// `Member` proves that.
     ///
     /// A member that does not serve is ready only in a cold start without a `conflict`. Otherwise
-    /// it gets more time if it is catching up and not cut off. That holds even with a conflict,
+    /// it gets more time if it is catching up and not unreachable. That holds even with a conflict,
     /// because a member under repair lacks its cluster's data until it has caught up.
     pub fn verdict(&self) -> Verdict {
         let count = |is: fn(&PeerState) -> bool| self.peers.iter().filter(|it| is(&it.1)).count();

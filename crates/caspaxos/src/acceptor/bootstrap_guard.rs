@@ -70,9 +70,9 @@ impl BootstrapGuard {
                 self.polls = (self.polls.0.saturating_add(1), Some(now.as_secs()));
             }
         }
-        // Only the admission that would bootstrap this acceptor can be rejected. A sole acceptor
-        // always checks the evidence. One of several checks it only within `QUIET_TIME` of the last
-        // call, which is how the evidence expires.
+        // Of the remaining calls, only the admission that would bootstrap this acceptor can be
+        // rejected. A sole acceptor always checks the evidence. One of several checks it only
+        // within `QUIET_TIME` of the last call, which is how the evidence expires.
         match &call.request {
             Request::Membership(
                 Admit { fence, is_founding: true, .. }

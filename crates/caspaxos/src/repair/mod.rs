@@ -146,9 +146,9 @@ impl Repairer {
     fn repair_one(&self, ours: ClusterId, now: &Configuration, before: &Statuses) -> Next {
         let statuses = &self.previous;
         let is_intact = |it: &AcceptorStatus| is_intact(ours, it);
-        // An acceptor is damaged if it has no cluster, or if it is unconfirmed and an intact peer
-        // has recorded a version that its store does not continue (see `refuted_by`). Require the
-        // same status twice, to skip an acceptor that is starting or being admitted.
+        // An acceptor needs a repair if it has no cluster, or if it is unconfirmed and an intact
+        // peer has recorded a version that its store does not continue (see `refuted_by`). Require
+        // the same status twice, to skip an acceptor that is starting or being admitted.
         let is_damaged = |id: &&AcceptorId| {
             let Some((was, is)) = before.get(*id).zip(statuses.get(*id)) else { return false };
             let mut known = before.values().filter(|it| is_intact(it)).map(|it| it.known.get(*id));

@@ -80,8 +80,8 @@ pub(crate) fn begin(
             false => "an acceptor was being added, removed or repaired",
         });
     }
-    // An unfinished resumption has already raised the prepare quorum and the stores' ages, so take
-    // the original size and ages from its record.
+    // An unfinished resumption has already raised the prepare quorum and the stores' ages. So take
+    // the original size from its record, and the ages too if it resumed from copies.
     let earlier = next.resumption();
     let prepare = earlier.as_ref().map_or(next.prepare.size, |it| it.prepare);
     // The ages show which copies are later, so that a collected key's value can be ignored. A torn

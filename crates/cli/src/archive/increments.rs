@@ -98,7 +98,7 @@ impl<'a> Sequence<'a> {
         };
         // Without a witness, the next increment shows what may have changed before `when`. If that
         // file is missing or unreadable, anything may have. A missing one shows as a gap in the
-        // sequence numbers (`before_missing`), or as another `previous` in the increment after it.
+        // sequence numbers (`before_missing`), or as a wrong `previous` in the increment after it.
         let doubt = match later.first() {
             _ if is_ambiguous => Doubt::Keys,
             _ if is_witnessed => Doubt::None,

@@ -86,7 +86,7 @@ impl ChainEvidence<'_> {
     /// Whether the users of the full backup `base` held at `point`, which is not before `base`.
     ///
     /// They did if `base` or one of its idle files is *late*, that is, from `point` or after it.
-    /// Otherwise, a late segment or the next backup must state the same version.
+    /// Otherwise, a late segment or the next backup must state the same version, or record none.
     pub fn held_at(&self, base: &FileName, point: Point) -> bool {
         let is_late = |file: &&FileName| match point {
             Point::Revision(revision) => file.last >= revision,

@@ -38,8 +38,9 @@ impl Member {
     /// `None` if the member reports no such limit.
     ///
     /// With `fit`, all history can be discarded, so it counts as available, and only the growth of
-    /// the live data must fit. Without it, replaced values stay, so all that is written must fit
-    /// into the free space.
+    /// the live data must fit. Without it, replaced values stay, so all that is written must fit,
+    /// and the history counts as available only with `frees_history`. The disk also needs room for
+    /// the writes in the Raft log.
     fn balance(
         &self,
         resource: Resource,

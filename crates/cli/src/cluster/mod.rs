@@ -48,9 +48,9 @@ const OTHER_CLUSTER: &str = "OtherCluster";
 
 #[derive(Clone, Copy)]
 pub struct Timeouts {
-    /// How long the initial check of the cluster ID waits for a node. It is also passed to
-    /// `Node::observe`, which sets no timeout: it only uses `dial` to tell a hang from a quick
-    /// failure.
+    /// How long the initial check of the cluster ID, and similar quick queries, wait for a node. It
+    /// is also passed to `Node::observe`, which sets no timeout: it only uses `dial` to distinguish
+    /// a hang from a quick failure.
     pub dial: Duration,
     /// How long a request is retried, over all nodes.
     pub request: Duration,
@@ -227,8 +227,8 @@ impl ClusterHandle {
         node.observe(self.timeouts.dial, identified).await
     }
 
-    /// The timeout for checking one node before a request (`verify`): its share of the request
-    /// timeout, but at least `dial`, so that a slow node is usable.
+    /// The timeout for checking one node in `verify` and `id`: its share of the request timeout,
+    /// but at least `dial`, so that a slow node is usable.
     fn probe_timeout(&self) -> Duration {
         self.share_of(self.timeouts.request).max(self.timeouts.dial)
     }

@@ -104,8 +104,8 @@ impl Method {
         if has_v3 && !is_part && !lineage::is_own(input, plan, target, history, bump).await? {
             return Ok((Method::Hold, History::Goes));
         }
-        // From here on, the history stays. A merge then blocks no clients, unless the backup has
-        // users or leases.
+        // From here on, no history is discarded. A merge then blocks no clients, unless the backup
+        // has users or leases.
         if is_merge && !plan.needs_hold() {
             return Ok((Method::Online, History::Stays));
         }

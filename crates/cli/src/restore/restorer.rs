@@ -145,8 +145,8 @@ impl Restore<'_> {
         }
         if self.history == History::Goes {
             let seen = lineage::highest_seen(&self.plan, self.options.bump.map(Bump::count));
-            // In this range, the bump alone keeps the backup from counting as the cluster's own
-            // (`lineage::is_own`).
+            // In this range, the bump is enough to keep the backup from counting as the cluster's
+            // own (`lineage::is_own`).
             let why = if (self.plan.revision..seen).contains(&history.revision) {
                 let is_exact = matches!(self.options.bump, Some(Bump::Exactly(_)));
                 let flag = if is_exact { "--exact-bump" } else { "--bump-index" };

@@ -56,7 +56,8 @@ pub enum Authorities {
 /// everybody. Two kinds of check can be requested: callers must present a certificate
 /// (`is_required`), and it must have an allowed name or not be revoked (`is_restricted`). On https,
 /// a restriction needs required certificates, and those need a CA file. Neither check applies on
-/// plain HTTP, which is an error for a default URL, and a warning for an explicit one.
+/// plain HTTP. That is a warning if the operator has chosen it, and otherwise an error
+/// (`require_chosen_urls`).
 pub fn plan(
     given: &RawSettings,
     (side, urls): (Side, &[Url]),

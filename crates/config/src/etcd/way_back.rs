@@ -124,8 +124,8 @@ impl<'a> Etcd<'a> {
         let is_not = |name, all: &[&str]| self.values.get(name).is_some_and(|it| !all.contains(it));
         let rule = |name, is_bad: &dyn Fn(&str) -> bool, why| (name, any(name, is_bad), why);
         let stages = ["write-only", "write-only-drop-data", "gone", if is_new { "write-only-skip-check" } else { "not-yet" }];
-        // etcd's flag parser is what validates `v2-deprecation`, so that rule skips a configuration
-        // file. Of all sources, only the keys of a file start in lower case.
+        // The rule for `v2-deprecation` applies only if no setting comes from a configuration file.
+        // Of all sources, only the keys of a file start in lower case.
         let has_flags = self.given.all_sources.keys().all(|it| !it.starts_with(char::is_lowercase));
         [
             rule("force-new-cluster", &|it| it == "true", "etcd obeys it at every start, and removes all other members; remove it"),

@@ -142,9 +142,9 @@ impl ResourceAccount {
         state_bytes <= self.memory.last_reserve_bytes().min(budget_bytes / 8)
     }
 
-    /// How many bytes of Raft entries a follower may apply before it checks its memory again. The
-    /// room below the backstop of `Exhausted` and the last reserve together reach up to the limit,
-    /// so even a step that grows by `MAX_GROWTH` fits.
+    /// How many bytes of Raft entries a follower may apply before it checks its memory again. While
+    /// the process is below the backstop of `Exhausted`, that room and the last reserve together
+    /// reach up to the limit, so even a step that grows by `MAX_GROWTH` fits.
     pub fn step_bytes(&self) -> u64 {
         /// An upper bound on the memory used per byte of an entry. For a short key it is about 3.
         const MAX_GROWTH: u64 = 8;
@@ -155,10 +155,11 @@ impl ResourceAccount {
     /// Whether a follower accepts a snapshot of this size, given the size of its own snapshot.
     ///
     /// Values stay on disk, so a large snapshot may need little memory. The new state's memory is
-    /// therefore estimated by `quorum_data_bytes`. A snapshot is rejected in two cases:
+    /// therefore estimated by `quorum_data_bytes`, which comes from the members' memory reports. A
+    /// snapshot is rejected in two cases:
     ///
     /// - The new state would exhaust this member's memory, and is larger than the state that it
-    ///   replaces. This is skipped at `Ample`, where a member may not be requesting the reports.
+    ///   replaces. This is skipped at `Ample`, where a member might not request the reports.
     /// - Memory is exhausted already, and nothing shows that the snapshot would relieve it: neither
     ///   its size nor the estimate is at least a quarter below this member's own.
     pub fn takes_snapshot(&self, snapshot_bytes: u64, own_snapshot_bytes: u64) -> bool {

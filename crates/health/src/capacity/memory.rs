@@ -165,7 +165,8 @@ impl Memory {
     }
 
     /// Whether the data has grown into memory that responses have reserved already. Unlike
-    /// `reaches`, this includes the pool when it compares the process with the backstop of `Full`.
+    /// `reaches`, this compares the counted memory, including the pool, with the backstop of
+    /// `Full`.
     pub(crate) fn is_overcommitted(&self) -> bool {
         self.counted_bytes() >= self.backstop_bytes(Stage::Full.percent())
     }
@@ -179,7 +180,8 @@ impl Memory {
 
     /// The size of the response pool while no request is in transit. Only a response that exceeds
     /// this is rejected. It is what the data and the connections leave below `Exhausted`, or below
-    /// the limit less the memory that is set aside for deletes, if that is lower.
+    /// the limit less the memory that is set aside for deletes, if that is lower. It is never less
+    /// than the minimum pool.
     pub fn idle_pool_bytes(&self) -> u64 {
         let beside_deletes = self.bytes_at(100).saturating_sub(self.data_memory.set_aside_bytes);
         let ceiling = self.bytes_at(Stage::Exhausted.percent()).min(beside_deletes);

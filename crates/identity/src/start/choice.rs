@@ -61,7 +61,7 @@ pub fn choose<Peer: Ord>(
     // The order matters. With `self_repair`, one report of a lost store is enough to rejoin, even
     // if other peers know this store, because a quorum of the others must still admit it. Otherwise
     // one peer that knows this store outweighs all objections. Objections in turn outweigh the
-    // flags, which describe only the first start.
+    // flags, which may be out of date.
     if responses.know_another_store > 0 && flags.self_repair {
         Start::Rejoin
     } else if responses.know_this_store > 0 {

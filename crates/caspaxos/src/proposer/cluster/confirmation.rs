@@ -217,7 +217,8 @@ impl Confirmation {
     ///   the version, and its own store is not stale by the acceptor's record of it. A store that
     ///   has never served needs no majority if all others have recorded the version.
     /// - No peer is still awaited, because any one of them may hold the only record of a later
-    ///   version. The wait ends early if, after a retry, all missing peers are unreachable.
+    ///   version. The wait ends after `RETRIES_BEFORE_LEAVING_OUT` retries, or after any retry that
+    ///   finds all missing peers unreachable.
     fn confirm(&self, context: &mut Context) {
         let others = self.others(&context.configuration);
         let count = |list: &[AcceptorId]| others.iter().filter(|id| list.contains(id)).count();

@@ -215,7 +215,8 @@ impl Reconfiguration {
 
     /// Handles a read of the configuration register from an acceptor of the old configuration.
     /// Only the reads up to the first prepare quorum are searched for obstacles. If there is one,
-    /// this step takes over that proposal. Otherwise the quorum lets `ask` admit the newcomers.
+    /// this step takes over that proposal, unless it has taken one over already. The quorum then
+    /// lets `ask` admit each newcomer that has no obstacle.
     fn on_read(&mut self, from: AcceptorId, record: &Record, context: &mut Context) -> Progress {
         let was_current = self.is_current();
         note(&mut self.done, from);

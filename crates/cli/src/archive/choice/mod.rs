@@ -124,9 +124,10 @@ impl<'a> Chooser<'a, '_> {
         let (newest, others) = self.chains.split_last().ok_or(NoChoice::NoLatest)?;
         let choice = Choice::at(newest, newest.last()).ok_or(NoChoice::NoLatest)?;
         // Fail if another chain may hold later data, so that a cluster that has restarted empty
-        // does not hide the data of its predecessor. The newest chain is trusted only if it has v3
-        // data, and every other chain is an earlier part of the same history: it has no higher
-        // revision, does not end later, and is neither a branch nor from another archive.
+        // does not hide the data of its predecessor. If there are other chains, the newest must
+        // have v3 data, and each other must be an earlier part of the same history: it has no
+        // higher revision, ends at most `MAX_LAG` later, and is neither a branch nor from another
+        // archive.
         let is_hidden = |other: &Chain| {
             newest.last() == 0
                 || other.last() > newest.last()
@@ -196,8 +197,8 @@ impl<'a> Chooser<'a, '_> {
 
     /// Finds the revision that was current at `time`. A segment's name has the time of its last
     /// change, so `time` falls into the first segment that is dated later. Only that segment and
-    /// the one before it are read. Each other segment gives a single mark, with the time in its
-    /// name.
+    /// the one before it are read, or several such pairs if a clock went backwards. Each other
+    /// segment gives a single mark, with the time in its name.
     fn place(&self, chain: &Chain, time: Time) -> Result<RevisionAtTime, NoChoice> {
         let mut search = Search::new(time);
         let is_later = |at: usize| chain.segments.get(at).is_none_or(|it| it.time > time);

@@ -59,7 +59,7 @@ pub fn counts_dead_node(statuses: &[Report]) -> bool {
     let missed = problems(statuses).len();
     // Nodes cannot always be matched to members, so compare counts: the view has fewer failed
     // members than there are dead nodes, and more serving members than live nodes. Either alone
-    // proves nothing, because a dead node may not be a member, and a member may not be queried.
+    // proves nothing: a dead node might not be a member, and a member might not have been queried.
     missed < statuses.len() - live && live < members.len() - missed
 }
 
