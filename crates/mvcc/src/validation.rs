@@ -46,8 +46,8 @@ impl RequestLimits {
     /// its operations and comparisons.
     pub fn check_lists(self, txn: &impl TxnLists) -> Result<usize, Error> {
         // `ops` bounds each list but not the total, which nesting multiplies. The total may be 32
-        // times `max_scans` (4,096 by default), up to the three lists of the largest flat
-        // transaction.
+        // times `max_scans`, so 32 * 128 = 4,096 by default, up to the three lists of the largest
+        // flat transaction.
         let max_total = (MAX_TXN_DEPTH * self.max_scans()).min(3 * Self::HIGHEST.ops);
         let total = check_nested(txn, self.ops, 1)?;
         (total <= max_total).ok_or(Error::TooManyNestedOps).map(|()| total)

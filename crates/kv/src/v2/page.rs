@@ -49,7 +49,7 @@ impl PageRequest {
 
     /// Truncates `path` after the first component that the listing does not descend into, if any.
     /// Without `recursive`, `a/b/c` becomes `a/`. With it, only a hidden component ends the path,
-    /// so `a/_b/c` becomes `a/_b/`.
+    /// so `a/_b/c` becomes `a/_b/` unless the request lists hidden names.
     fn cut<'a>(&self, path: &'a str) -> Option<&'a str> {
         let mut end = 0;
         let last = path.split_inclusive('/').find(|segment| {

@@ -68,9 +68,9 @@ impl Resender {
     /// counts the copies that the node's host has accepted.
     ///
     /// The first copy leaves after `wait`, which starts at four expected round trips. Each copy
-    /// gets three round trips to connect. If it does not connect, the network is presumed down, and
-    /// the next copy replaces it. If it does, the node may merely be slow, so `wait` doubles, and
-    /// the copy gets that much more time.
+    /// gets three round trips to connect, but at least `MIN_ROUND_TRIP`. If it does not connect,
+    /// the network is presumed down, and the next copy replaces it. If it does, the node may merely
+    /// be slow, so `wait` doubles, and the copy gets the new `wait` as extra time.
     pub async fn resend<T>(&self, connected: &Cell<u32>, copy: impl AsyncFn() -> Option<T>) -> T {
         // Before the first response there is no estimate, so no batch counts as overdue.
         let Some(round_trip) = self.round_trip.get() else { return std::future::pending().await };

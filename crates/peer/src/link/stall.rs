@@ -173,7 +173,8 @@ impl Transfer<'_> {
     ) -> Option<Result<T, E>> {
         let left_at = Instant::now();
         let result = self.wait(&self.request, timeout, response, drop).await;
-        // `false` is `is_overdue`. `wait` has recorded an overdue response, and this keeps that.
+        // `false` is `is_overdue`. If the response was overdue, `wait` has already recorded that,
+        // and this call does not undo it.
         if let Some(Ok(_)) = result {
             self.transfers.latency.note_response(left_at.elapsed(), false);
         }
@@ -219,8 +220,8 @@ impl Transfer<'_> {
             }
             is_overdue = true;
             sleep_until(left_at + latency.allowance()).await;
-            // Not in transit means that the other host has the request, so it may just be busy.
-            // Keepalive probes end the wait early if that host restarts.
+            // If nothing is known to be in transit, the other host probably has the request, and
+            // may just be busy. Keepalive probes end the wait early if that host restarts.
             if self.transfers.spares_handshakes() && !request.progress.is_in_transit() {
                 let _probing = request.progress.probe_host();
                 sleep_until(left_at + OVERLOAD).await;

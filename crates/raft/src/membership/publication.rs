@@ -130,10 +130,10 @@ impl Publisher {
     /// Asks the leader to record this replica's profile. Returns whether the publication was
     /// accepted or rejected. If so, the caller, `tend`, pauses before another attempt.
     ///
-    /// `OtherNonce` stops the replica. A repaired member's own state has its old nonce until it
-    /// applies the entry that readmitted it. So `tend` calls this only while the store is trusted,
-    /// and a new store is trusted only once it has applied that entry. This does not cover a
-    /// restart in between: a store that starts with the entry in its log need not apply it first.
+    /// `OtherNonce` stops the replica. A repaired member's own state may have its old nonce until
+    /// it applies the entry that readmitted it. So `tend` calls this only while the store is
+    /// trusted, and a new store is trusted only once it has applied that entry. This does not cover
+    /// a restart in between: a store that starts with the entry in its log need not apply it first.
     pub(crate) async fn publish_itself(&self) -> bool {
         if self.core.state.members().url(self.core.id).is_none() {
             return false;

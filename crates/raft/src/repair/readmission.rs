@@ -159,7 +159,8 @@ impl Readmission {
             there.filter(|identity| identity.nonce == claimed).ok_or(Denial::NotAtItsUrl)?;
         }
         // `give_turn` requires that the member needs a repair, and unless its store is only torn,
-        // that no other repair comes first and a scrub has verified this store (`permits.rs`).
+        // that no other repair comes first and a scrub has verified the leader's store
+        // (`permits.rs`).
         let given = self.scrub_status.give_turn(id, claimed.is_some(), &member_list, &reports);
         if given == Err(Denial::SourceDamaged) {
             self.departure.hand_over_to_intact(&member_list, &reports).await;

@@ -103,8 +103,8 @@ pub fn resumption(
 pub fn would_overwrite(me: ReplicaId, count: u64, reports: &Reports) -> bool {
     let own = &reports[&me];
     let fullest = reports.values().max_by_key(|it| it.last).unwrap_or(own);
-    // Only a repair skips this many generations, so another store has run as this member. Half of
-    // the skip is enough, because the repair may have started from a lower count than `count`.
+    // Only a repair skips this many generations, so another store has run as this member. The test
+    // requires only half of the skip, because the repair may have started from below `count`.
     let is_replaced = reports.values().any(|it| it.known_count >= count + SKIPPED_GENERATIONS / 2);
     let is_held = |last: Position| {
         let has_term = fullest.term_ends.iter().any(|end| end.0 == last.0);

@@ -12,8 +12,8 @@
 //! free some. A member *can lead* if it is eligible and not full.
 //!
 //! Three tests tolerate different delays of a response. `reaches` allows several election timeouts,
-//! and decides whether a member counts as unreachable. `is_responsive` allows about two round
-//! trips, and is used to choose the leader's successor. `is_healthy` allows no outstanding probe,
+//! and decides whether a member counts as unreachable. `is_responsive` allows two round trips plus
+//! 200 ms, and is used to choose the leader's successor. `is_healthy` allows no outstanding probe,
 //! and lets an idle cluster probe less often.
 
 use std::collections::{BTreeMap, BTreeSet};

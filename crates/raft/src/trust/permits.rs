@@ -117,7 +117,8 @@ pub struct RepairPermit(Option<(ReplicaId, Duration)>);
 
 impl RepairPermit {
     /// Grants or extends a member's permission to be repaired, if this file's three rules allow it.
-    /// `reports` come from the members' registered URLs, and the caller has checked the nonce.
+    /// `reports` come from the members' registered URLs. For an admission, the caller has checked
+    /// the nonce.
     pub fn request(
         &mut self,
         member: ReplicaId,

@@ -119,9 +119,9 @@ impl Command {
     }
 
     /// Whether the command is meant to set the TTL of an existing key, which may have one already.
-    /// Only such a command is tried ahead of its connection's earlier ones, in case it renews a
-    /// lock. Unlike `may_set_ttl`, this excludes a `SET` without `XX`, an `EXPIRE` with `NX`, and a
-    /// deadline that has passed.
+    /// Apart from scripts, only such a write is tried ahead of its connection's earlier commands,
+    /// in case it renews a lock. Unlike `may_set_ttl`, this excludes a `SET` without `XX`, an
+    /// `EXPIRE` with `NX`, and a deadline that has passed.
     pub(crate) fn may_renew(&self) -> bool {
         let is_for_existing_key = match self {
             Command::Set { if_exists, .. } => *if_exists == Some(true),

@@ -105,7 +105,8 @@ impl Batch {
     }
 
     /// The CASPaxos change function for any batch. `state` has the TTL as it was set, not the time
-    /// left. `started` is the index of the write that began its countdown. `evaluate` runs scripts.
+    /// left. `started` is the index of the write that began its countdown. A state from a read has
+    /// the time left instead, and `started` is then its own index. `evaluate` runs scripts.
     ///
     /// Cancellations and scripts depend on time, yet a proposer may try one state twice and later
     /// find either attempt chosen. So each state is evaluated only once, and the result is cached.
@@ -119,8 +120,8 @@ impl Batch {
         let known = trials.iter().position(|it| is_same(&it.state, &state));
         let position = known.unwrap_or_else(|| {
             // Scripts need the time left. The first trial has it if it came from `expect`. It still
-            // applies unless a later write has restarted the countdown, and in that case the full
-            // TTL is the best estimate.
+            // applies unless `started` is later than that trial's state. In that case the TTL in
+            // `state` is the best estimate.
             if let Some(first) = trials.first().filter(|it| started <= it.state.index) {
                 state.ttl_ms = state.ttl_ms.map(|full| first.state.ttl_ms.unwrap_or(full));
             }

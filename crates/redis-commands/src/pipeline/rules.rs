@@ -138,9 +138,9 @@ impl Write {
 pub(super) struct Rules {
     shared: Arc<Shared>,
     connection: u64,
-    /// When the current burst of input was first seen, or `None` between bursts. All its commands
-    /// count as sent then. Another connection's value is known to be older than they are only if
-    /// its write started before this time.
+    /// When the current burst of input was first seen, or the end of a pause that it waited
+    /// through. `None` between bursts. All its commands count as sent then. Another connection's
+    /// value is known to be older than they are only if its write started before this time.
     sent_at: Option<Duration>,
     /// The latest time at which the connection was known to have no stale input. A pause of the
     /// process after it makes the waiting input stale. `None` if that input is stale already,
@@ -176,7 +176,8 @@ impl Rules {
         }
     }
 
-    /// The field of this name, or `None` if input from the latest pause may have arrived after it.
+    /// The time in `fresh_since`, or `None` if input that was sent during the latest pause may have
+    /// arrived after that time.
     fn fresh_since(&self, now: Duration) -> Option<Duration> {
         let pause = self.shared.node.clock.latest_pause(now);
         self.fresh_since.filter(|since| pause.is_none_or(|pause| pause.settled_at <= *since))
@@ -288,11 +289,12 @@ impl Rules {
     /// Returns the time until the client is assumed to know of an unknown outcome, if one is due.
     pub(crate) fn on_waiting(&mut self, has_input: impl Fn() -> bool) -> Option<Duration> {
         let now = self.shared.node.clock.now();
-        // Old input cannot be told from new input behind it. So once input is stale, all of it is,
-        // until the connection has none left.
+        // Old input cannot be distinguished from the new input that follows it. So once input is
+        // stale, all of it is, until the connection has none left.
         let is_fresh = self.fresh_since(now).is_some() || !has_input();
         self.fresh_since = is_fresh.then_some(now);
-        // The burst ends if no input is left. A burst younger than `brief` ends without that check.
+        // The burst ends if no input is left. Unless its input is stale, a burst younger than
+        // `brief` ends without that check.
         let brief = self.shared.node.clock.timeout_for(0) / UNREAD_FRACTION;
         self.sent_at.take_if(|at| is_fresh && (now < *at + brief || !has_input()));
         let (number, learns_at) = self.learning?;

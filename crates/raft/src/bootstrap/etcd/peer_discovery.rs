@@ -102,7 +102,7 @@ impl PeerDiscovery {
         let lost = || "it was a member of a running cluster, but its data is gone".into();
         // If peers know this member by another store, `choose` returns `Rejoin` with self-repair,
         // and otherwise `Exit` if they are a majority of the responders. Fewer such peers, or a
-        // sign, make it `Wait`.
+        // sign, make it `Wait`. A member that replaces its cluster ignores both peers and signs.
         let start = if is_empty { choose(flags, peers) } else { Start::Bootstrap };
         let foreign = self.foreign.iter().next().filter(|_| self.own.is_none()).map(|(url, cluster)| {
             if self.name_match == Some(*cluster) && !self.is_bootstrapping {
@@ -222,7 +222,7 @@ impl PeerDiscovery {
         self.tried.insert(url.clone());
         let Some(status) = status else { return drop(self.heard.remove(url)) };
         if let Some(cluster) = self.judge(url, &status, listened) {
-            // A foreign cluster is not evidence, so `Empty` clears the signs that it has left.
+            // A foreign cluster is not evidence, so `Empty` clears the signs recorded for it.
             let callers = self.callers.extract_if(.., |_, of| *of == cluster).map(|(peer, _)| peer);
             for peer in callers.chain([Peer::At(url.clone())]) {
                 self.evidence.observe(peer, Observation::Empty);

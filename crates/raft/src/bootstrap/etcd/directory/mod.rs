@@ -323,8 +323,8 @@ pub fn plan(facts: &Facts, flags: &Flags, responses: &Responses) -> Result<Vec<A
             Some(bootstrap_record) => {
                 let Candidate { id, origin, .. } = &record.candidate;
                 let is_initial = bootstrap_record.founders.contains_key(id);
-                // Founders must start equal, so a founder keeps its store only if that has exactly
-                // the charter's state. A member that is not a founder joins with a new store.
+                // The initial members must start equal, so each keeps its store only if that has
+                // exactly the charter's state. Any other member joins with a new store.
                 let keeps_state = is_initial && origin.has_state_of(&bootstrap_record.origin);
                 if keeps_state && origin.data.is_some() && !facts.has_store {
                     return Err(Error::ConvertedStoreGone);
