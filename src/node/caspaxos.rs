@@ -204,8 +204,9 @@ pub fn start_proposer(
     for url in deployment.peers.values() {
         spawn_background(net::dns::keep_fresh(url.host().to_owned()));
     }
-    // If too many stores are torn, self-repair waits for all acceptors. An operator ends that wait
-    // by starting a node without self-repair, and `finish_resumption` carries this out.
+    // If too many stores are torn, self-repair rescans the keys, which needs all acceptors. An
+    // operator can end a rescan that has begun by starting a node without self-repair, and
+    // `finish_resumption` carries this out.
     if deployment.self_repair {
         spawn_background(acceptors.clone().repair(absence_timeout));
     } else {

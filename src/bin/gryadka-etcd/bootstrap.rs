@@ -134,8 +134,8 @@ impl Bootstrapping<'_> {
                 if std::mem::replace(&mut count, now) < now {
                     since = Instant::now();
                 }
-                // `next` may go ahead with only a majority once no candidate has appeared for this
-                // long. It also holds an empty member back while a cluster seems to exist already.
+                // `next` accepts a mere majority only once no new candidate has appeared for this
+                // long.
                 let is_settled = since.elapsed() >= self.max_wait();
                 // There is no step until every known URL has been polled once.
                 let step = || seen.next(me, self.flags, began.elapsed(), is_settled);
@@ -279,9 +279,9 @@ async fn announce_wait(inquirer: DiscoveryClient, mut waits: watch::Receiver<Opt
 /// Polls one peer URL forever, and records what it finds in `peer_discovery`.
 ///
 /// An `Unresponsive` peer may hold a cluster's data, so it keeps an empty member from
-/// bootstrapping, and `Absent` lifts that. So a peer is absent only after a definite failure: the
-/// bare connection fails, or the request fails within `max_wait`. A request that runs into its
-/// timeout of twice that proves nothing, and leaves the previous observation in place.
+/// bootstrapping, and `Absent` lifts that. So a peer that does not respond is absent only if the
+/// bare connection fails or times out, or the request fails within `max_wait`. A request that fails
+/// later proves nothing, and leaves the latest observation in place.
 async fn keep_asking(
     url: HttpUrl,
     inquirer: Rc<DiscoveryClient>,

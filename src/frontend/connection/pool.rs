@@ -98,8 +98,9 @@ impl Pool {
 impl Members {
     /// Tries to evict one connection, by these rules:
     ///
-    /// 1. If the crowd is a majority, and `newcomer` belongs to it or it must yield (rule 3), room
-    ///    is made only within it. It `spares` all other connections, even idle ones.
+    /// 1. If `newcomer` joins a majority of similar connections, or such a majority must yield
+    ///    (rule 3), room is made only within it. `DominantGroup` `spares` all others, even idle
+    ///    ones.
     /// 2. Of the remaining idle connections, the one that shares the most traits with the crowd
     ///    (`likeness`) goes first. Among equals, inactive ones go first, and then the longest idle.
     /// 3. If there is none, the crowd's newest connection is closed although it is busy. The crowd

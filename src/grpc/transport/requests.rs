@@ -192,7 +192,7 @@ impl Inbox {
         }
         RECEIVED_BYTES.inc_by(bytes as u64);
         let message = self.0.borrow_mut().take(bytes);
-        // Any other call has exactly one request, so its body must end here.
+        // Only a bidirectional stream has several requests. Any other call's body must end here.
         if shape != Shape::Duplex && receive(1).await? {
             return Err(not_one_message());
         }

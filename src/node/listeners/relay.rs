@@ -90,8 +90,8 @@ impl Relay {
             _ = poll_fn(|context| response.poll_reset(context)) => return Ok(()),
             Err(error) = &mut sending => return Err(io::Error::other(error)),
         };
-        // The response may begin before the request has ended. If its length is known, stop
-        // forwarding and discard the rest. Otherwise it is a stream, and both directions continue.
+        // The response may begin before the request has ended. If the response's length is known,
+        // discard the rest of the request. Otherwise it is a stream, and both directions continue.
         let is_empty =
             head.method == Method::HEAD || reader.decoder().message_type() == MessageType::None;
         if is_empty || reply.headers.contains_key("content-length") {

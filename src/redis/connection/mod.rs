@@ -231,8 +231,8 @@ impl Client {
                 Ok(holds_memory) => holds_memory,
                 Err(rejection) => return Ok(self.close_with(explain(&rejection).1).await),
             };
-        // The timeout runs only while the client has yet to log in or to complete a request. It
-        // also runs while a large open transaction holds reserved memory, which others may need.
+        // The timeout runs only while the client has yet to log in or to complete a request, or
+        // while a large open transaction holds reserved memory, which others may need.
         let is_awaited = is_incomplete || holds_memory || !is_authenticated;
         self.deadline =
             is_awaited.then(|| self.deadline.unwrap_or_else(|| Instant::now() + RECEIVE_TIMEOUT));

@@ -223,9 +223,9 @@ impl Memory {
     }
 }
 
-/// The part of a pool of this size that large reservations may take. The rest stays for smaller
-/// ones. It is a sixteenth of the pool, but at least `LARGE_BYTES`, so that any of them fits. A
-/// tiny pool keeps only a third.
+/// The part of a pool of this size that large reservations may take. A sixteenth of the pool stays
+/// for smaller ones, but at least `LARGE_BYTES`, so that any of them fits. In a tiny pool, only a
+/// third stays.
 fn large_part(pool_bytes: usize) -> usize {
     pool_bytes - (pool_bytes / 16).max(LARGE_BYTES.min(pool_bytes / 3))
 }

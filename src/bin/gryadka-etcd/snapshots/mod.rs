@@ -168,9 +168,10 @@ pub fn restore(
         // URL. The restore replaces etcd's data, so that data must be older than the snapshot.
         let listed = match (&held, etcd) {
             (Some(held), _) => members.iter().find(|it| it.id == held.id),
-            // It is older if the member missed the switch, and etcd has not run here since a way
-            // back. Two signs show such a run: the third field, and a cluster ID `of` that equals
-            // the one that this restore derives. The ID remains if set-aside files are deleted.
+            // It is older if the member missed the switch, and etcd has not run here since a
+            // rollback. Two signs show such a run: the third field, and etcd's cluster ID (`of`)
+            // being the one that this restore derives. The ID remains if set-aside files are
+            // deleted.
             (None, Some((id, of, false))) if was_down(id) && of != cluster => {
                 members.iter().find(|it| it.id == id)
             }

@@ -316,8 +316,8 @@ pub async fn attend(release: &Release, own: Ordinal, mut loaded: u64) -> Result 
             caspaxos_users::write(release).and_then(reload).unwrap_or_else(warn);
             loaded = digest;
         }
-        // Keep the former data until this pod is a ready member that has caught up, and no member
-        // is still being added or removed. Delete only the data that came from the current cluster.
+        // Keep the data that was moved aside until this pod is a ready member, and no member is
+        // still being added or removed. Delete only the data that came from the current cluster.
         if volume.has_former_data()
             && is_ready(&release.url(own)).await
             // `true` asks for a membership that a quorum confirms.

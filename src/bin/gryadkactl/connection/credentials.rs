@@ -154,9 +154,10 @@ impl Credentials {
 
     /// The certificates from our options and variables, with the gaps filled from `fallback`.
     pub fn certificates(&self, fallback: Certificates) -> Result<Certificates, Error> {
-        // The variables supply what `--cert` and `--key` omit. Ours are never mixed with etcdctl's,
-        // as that certificate and key need not match. To complete a lone option, etcdctl's
-        // variables are read directly, because `fallback` has them only if both are set.
+        // The variables supply what `--cert` and `--key` omit. A `GRYADKA_` variable is never
+        // paired with one of etcdctl's, as that certificate and key need not match. To complete a
+        // lone option, etcdctl's variables are read directly, because `fallback` has them only if
+        // both are set.
         let [cert, key] = match ["GRYADKA_CERT", "GRYADKA_KEY"].map(path_variable) {
             [None, None] if self.cert.is_some() != self.key.is_some() => {
                 ["ETCDCTL_CERT", "ETCDCTL_KEY"].map(path_variable)

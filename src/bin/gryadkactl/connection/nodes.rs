@@ -205,15 +205,16 @@ impl Nodes {
         let may_borrow = follows || credentials.has_tls_option() || !has_our_ca;
         let borrowed = Certificates::of_etcdctl().filter(|_| may_borrow && !self.ignores_etcdctl);
         let mut fallback = borrowed.clone().unwrap_or_else(Certificates::without_files);
-        // etcdctl's variable may turn verification off only for its own cluster, and never if
-        // `--cacert` or `GRYADKA_CACERT` names a CA.
+        // etcdctl's variable may turn verification off only for nodes that may be in its cluster,
+        // and never if `--cacert` or `GRYADKA_CACERT` names a CA.
         fallback.skips_verification &= is_etcdctls && credentials.own_authority().is_none();
         let has_their_ca = fallback.authority.is_some();
         let certificates = credentials.certificates(fallback)?;
 
         let https = urls.iter().filter(|url| url.starts_with("https:")).count();
-        // Our options and CA demand TLS. etcdctl's CA does so only for the nodes that etcdctl would
-        // use. Any other TLS setting may be meant for another cluster, so the nodes are probed.
+        // `has_tls_option` and our CA demand TLS. etcdctl's CA does so only for the nodes that
+        // etcdctl would use. With only other borrowed settings, or with verification off, the nodes
+        // are probed.
         let wants_tls = credentials.has_tls_option() || has_our_ca || follows && has_their_ca;
         let tls = if wants_tls || https > 0 { certificates.load()? } else { None };
         let bare_scheme = if wants_tls {
@@ -225,8 +226,9 @@ impl Nodes {
             BareScheme::Http
         };
 
-        // `is_verified`: every URL is https and is checked against etcdctl's CA, not ours. So
-        // etcdctl's password can reach only servers that its own CA vouches for.
+        // `is_verified`: every URL is https and is checked against etcdctl's CA, not ours. That CA
+        // then vouches for the nodes, so they may get etcdctl's password even without
+        // `is_etcdctls`.
         let is_all_https =
             https > 0 && https == urls.len() && credentials.own_authority().is_none();
         let is_verified = is_all_https && has_their_ca && !certificates.skips_verification;

@@ -206,8 +206,8 @@ impl QuotaUsers {
     /// Whether the write exceeds its user's share, if each write in flight counts `copies` times,
     /// and the user is charged `charge_bytes` for it.
     ///
-    /// Shares apply only if this write and those in flight would make the quota scarce, and another
-    /// user is known. Then a user must yield in either of two cases:
+    /// Shares apply only if another user is known, and the quota is scarce once this write, those
+    /// in flight and the user's future tombstones are added. Then a user must yield in two cases:
     ///
     /// - It is *heavy*: it has added more than some rival, at least half as much as the top user,
     ///   and at least `MODEST_BYTES`.

@@ -81,8 +81,9 @@ impl V3 {
     /// Renews a batch of leases. While there is no leader, the batch waits as a whole and then
     /// starts over, as thousands of renewals that each looked for one would starve the election.
     ///
-    /// `timeout` bounds one attempt. `give_up` bounds only the waiting and starting over: attempts
-    /// that have begun run to their end while there is a leader, even beyond that time.
+    /// `timeout` bounds one attempt, but the last retry may get `RETRY_FACTOR` times as long.
+    /// `give_up` bounds only the waiting and starting over: attempts that have begun run to their
+    /// end while there is a leader, even beyond that time.
     async fn renew_with_leader(
         &self,
         holder: Holder,
