@@ -9,7 +9,12 @@
 //! - A *step* changes the configuration, and raises its number, the *epoch*. `now` is the current
 //!   configuration.
 //! - A *rescan* reads or rewrites every key, so that a quorum of the current acceptors holds it.
-//! - A store is *torn* if it has discarded an incomplete last write.
+//! - A *fence* holds the lowest epoch and *age* (garbage collection number) that an acceptor
+//!   serves, and that epoch's configuration.
+//! - A store is *torn* if it has discarded an incomplete last write. It is *stale* if it is an old
+//!   copy: other acceptors have recorded a later version of it.
+//! - An acceptor is *retired* (`is_retired`) if it became the target only because its absence
+//!   blocks garbage collection. Its repair continues when it returns.
 //! - A *resumption* restarts the cluster from the newest values on all acceptors, when too many
 //!   stores are torn or stale to repair them one by one.
 //! - A *safety copy* is a backup that is saved before a repair changes a store.
@@ -105,9 +110,15 @@ impl AcceptorAdmin {
                         );
                     })
                 }
-                // Skip this if the configuration has changed, because the fence is then outdated.
+                // No quorum can decide a resumption, so the fence installs its configuration
+                // directly. That configuration reads from all acceptors, and lets their stores
+                // serve again. Repeating a fence changes nothing, so this needs no turn. Skip it if
+                // the configuration has changed, because the fence is then outdated.
                 Next::Resume(fence, acceptors) if self.configuration().epoch == now.epoch => {
                     own = fence.epoch;
+                    // This only chooses the warning. The fence lacks a resumption only if all
+                    // acceptors report fences older than `now`. The warning then admits lost
+                    // writes.
                     let resumption = fence.configuration.as_ref().and_then(|it| it.resumption());
                     let is_from_copies = resumption.is_none_or(|it| it.is_from_copies());
                     self.resume(&acceptors, fence).await;
@@ -122,8 +133,8 @@ impl AcceptorAdmin {
         }
     }
 
-    /// Runs instead of `repair` on a node without self-repair. If the node starts while torn stores
-    /// make the cluster wait for all acceptors, this ends the wait: after a rescan if all respond,
+    /// Runs instead of `repair` on a node without self-repair. A resumption after torn writes needs
+    /// all acceptors. If the node starts during one, this ends it: after a rescan if all respond,
     /// and otherwise without one. Turning self-repair off is how an operator accepts that risk.
     pub(crate) async fn finish_resumption(self) {
         let mut warning = RepeatedWarning::default();
@@ -214,6 +225,7 @@ impl AcceptorAdmin {
             // Before the wipe, the target is in neither the prepare nor the accept list, and reads
             // are enough to leave each value on a quorum of the others. Once it is readmitted, it
             // also needs the values that a quorum already holds, and only a rewrite sends those.
+            // Without a target, the rescan is for torn stores or a resumption, and rewrites too.
             let rewrites = now.repairing().is_none_or(|it| now.acceptors().any(|id| *id == it.id));
             let rewriting = AcceptorAdmin { rewrites, ..self.clone() };
             let show_progress = async {

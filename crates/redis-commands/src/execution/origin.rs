@@ -1,6 +1,11 @@
 //! Tracks which request stored each value without a TTL: the value's *origin*. A delayed `EXPIRE`
 //! uses it to tell whether the value is older than the command, or may be another client's.
 //!
+//! An `EXPIRE` can be delayed by slow commands before it in its pipeline, or by a pause of the
+//! process. If the value is known to be older, the key gets its first TTL however late that is. If
+//! the value is newer or its origin is unknown, the command is canceled once it is too late or its
+//! client has gone (`pipeline/rules.rs`).
+//!
 //! The stored state of a key does not name its writer, but has an *index* that grows with each
 //! write. So a node remembers the indices of its own latest writes, for all connections together,
 //! because clients reconnect and use pools. A write through another node or API changes the index,
@@ -23,6 +28,7 @@ const CACHE_BYTES: usize = 4 << 20;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Origin {
     pub connection: u64,
+    /// When this node started the request. The value was not stored before then.
     pub started_at: Duration,
     /// Whether the latest write was an increment.
     pub is_counter: bool,
@@ -33,7 +39,9 @@ pub(crate) struct Origin {
 pub(crate) struct Sender {
     /// The origin assigned to any value that the request stores.
     pub origin: Origin,
-    /// When the request was sent. Any request that started earlier is known to precede it.
+    /// When the request counts as sent: when its burst of input was first seen, or when a pause
+    /// that it waited through ended. Its own `started_at` is later if it was queued. Any request
+    /// that started before `sent_at` is known to precede it.
     pub sent_at: Duration,
     pub origins: Arc<Origins>,
 }

@@ -4,7 +4,9 @@
 //!
 //! A *timeline* (a "period" in messages) is one unbroken history of the cluster. If the next
 //! changes cannot be read, as after a compaction or a restore, a new one starts with a full backup.
-//! A *chain* is a sequence of a timeline's files without a gap (`archive/catalog`).
+//! A *chain* is a sequence of a timeline's files without a gap (`archive/catalog`). A file's *link*
+//! is the IDs in its name. `Link::full` identifies the newest *backup* (full backup or increment)
+//! at that point, and `Link::fulls` is that backup's number in the timeline.
 //!
 //! A *session* follows one node until something fails. Each session finds its position in the
 //! archive's files, so a lost connection and a crash of this process are the same case. Start at
@@ -192,6 +194,7 @@ impl Follower<'_> {
             None => self.identify(nodes.cluster()).await?,
         };
         self.clock.ensure_set().await;
+        // `BaseLevel` is a cluster at feature level 1. Like CASPaxos, it has no v3 keyspace.
         self.health.note_only_fulls(matches!(kind, Server::Caspaxos | Server::BaseLevel));
         let is_etcd = match kind {
             Server::Caspaxos | Server::BaseLevel => return self.without_v3(nodes.cluster()).await,
@@ -209,6 +212,7 @@ impl Follower<'_> {
             Some(chain) if !*is_broken => self.resume(chain).await,
             _ => None,
         };
+        // Unless the chain is resumed, a new timeline begins after it, at the current revision.
         let fresh =
             Position::new(Head::after(chain.as_ref(), current.revision), current.cluster_id);
         drop(chain);
@@ -223,12 +227,15 @@ impl Follower<'_> {
         let fulls = self.take_fulls(&recording);
         let record = recording.record(self.health.complete(self.clock.now()));
         let Err(stop) = try_join3(record, recording.check(self.health), fulls).await;
+        // Write any pending empty *idle file*, which records until when nothing had changed.
         recording.add_idle();
         if recording.has_advanced() {
             self.stuck.set(None);
         }
         if matches!(stop, Stop::Disk(_)) {
             self.stuck.set(self.stuck.get().or(Some(Instant::now())));
+            // If the disk has rejected writes for long enough, give up the changes that do not fit,
+            // and start a new timeline with a full backup.
             if self.skip_backlog(&recording).await {
                 return Ok(());
             }
@@ -252,13 +259,16 @@ impl Follower<'_> {
 
     /// Returns the position from which a chain continues, or `None` if it cannot be continued.
     async fn resume(&self, chain: &Chain) -> Option<(Position, Option<Tracker>)> {
-        // Start over if the chain has lost all its full backups, since nothing could be restored
-        // from it. A timeline that is still waiting for its first full backup can be continued.
+        // Nothing can be restored from a chain without a full backup (`start`). It is continued
+        // only if its links show that the first one is still to come. Archive format 1 has no
+        // links.
         let has_lost_full =
             chain.start().is_none() && chain.tip().link.is_none_or(|_| chain.link().fulls() > 0);
-        // An increment must continue the newest backup.
+        // The links name a backup whose file is gone, so the next increment would have no base.
         let has_lost_newest =
             chain.backups().last().is_some_and(|it| it.link().full != chain.link().full);
+        // Revision 0 means that the chain has no v3 data to continue. Segments that overlap were
+        // not written by a single follower.
         if has_lost_full || has_lost_newest || chain.last() == 0 || chain.overlap().is_some() {
             return None;
         }

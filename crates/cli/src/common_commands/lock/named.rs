@@ -21,8 +21,8 @@ use crate::gryadka_commands::v2_keys::Keys;
 use crate::gryadka_commands::v2_keys::watch::tolerate_outage;
 use crate::output::format::KeyFormat;
 
-/// One contender. It has at least one of the two locks, and omits a lock that its user may not
-/// take.
+/// One contender. It has at least one of the two locks. It omits the v2 lock once its user is
+/// denied that lock, and the v3 lock if an attempt that does not wait is denied.
 pub(super) struct NamedLock<'a> {
     v3: Option<V3Lock<'a>>,
     v2: Option<Lock>,
@@ -72,7 +72,10 @@ impl<'a> NamedLock<'a> {
             };
             if let Some(v3) = &mut self.v3 {
                 if failure.as_ref().is_some_and(is_denied_v2) {
-                    // Queue again for a plain v3 lock, as etcd's clients take it.
+                    // Only the v3 lock is left, so take it as etcd's clients do: behind every older
+                    // key under `NAME/` (`AllKeys`), not only the other contenders' keys. Queue
+                    // again, because the current lease's ID marks a contender that also takes the
+                    // v2 lock, and observers hide those.
                     (self.v2, v3.queue) = (None, Queue::AllKeys);
                     v3.leave().await;
                     continue;
@@ -90,6 +93,9 @@ impl<'a> NamedLock<'a> {
     }
 
     /// Returns false if another client holds the v3 lock.
+    ///
+    /// The command's first attempt never waits, so it is the one that finds and drops a denied v3
+    /// lock. With `waits`, a denial means that the user has lost the right since, and is an error.
     async fn take_v3(&mut self, waits: bool) -> Result<bool, KeyError> {
         let Some(v3) = &mut self.v3 else { return Ok(true) };
         if waits {

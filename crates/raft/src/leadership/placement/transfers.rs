@@ -4,6 +4,9 @@
 //! follower's *standing* is what it reports to its leader: its priority, and the number of voters
 //! with which it lacks two-way contact (`unreached`).
 //!
+//! A leader *yields* when it calls `hand_over`, as before it stops, or hands over because of a slow
+//! disk. It then reports priority 0 for a while, so that leadership does not come straight back.
+//!
 //! A *feature level* says which messages the cluster's members may use. `thrifty` delays entries to
 //! the followers that a quorum does not need, and measures each follower's append time.
 //!
@@ -281,11 +284,17 @@ impl Placement {
         let (me, now, reachability) = (self.id, Instant::now(), &self.quorum.reachability);
         let (replication, membership) =
             (metrics.replication.as_ref()?, metrics.membership_config.membership());
+        // These three come from the members' recent replies to this leader's probes. The `eligible`
+        // ones can lead: they are in contact with a quorum, and are not full. `own_unreached`
+        // counts the voters that have not confirmed that they can call this leader. The `cut_off`
+        // ones say that they cannot, so their reports do not arrive either.
         let (eligible, preferences) = (reachability.eligible(now), lock(&self.preferences));
         let own_unreached = reachability.unreached(now, membership);
         let cut_off = reachability.cut_off(now);
         let has_reports = self.state.feature_level() >= LEVEL_6;
         let can_report = |id| has_reports && !cut_off.contains(&id);
+        // A *remote* follower reports all voters as unreached, as it does if it is too far from a
+        // majority to lead (see `report_to_leader`).
         let is_remote = |id| preferences.standing_of(now, id).unreached >= peer_count(membership);
         let remote = membership.voter_ids().filter(|id| *id != me && is_remote(*id)).count() as u32;
         let follower = |id| {
@@ -306,6 +315,7 @@ impl Placement {
                 unreached: if can_report(id) { unreached } else { unreached.max(own_unreached) },
                 append_time: self.thrifty.append_time(now, id, metrics.current_term),
                 distance: reachability.distance(id),
+                // A recent reply is not enough: no later probe may be overdue (`is_responsive`).
                 is_eligible: eligible.contains(&id) && reachability.is_responsive(now, id),
                 needs_leader,
                 is_caught_up: preferences.is_caught_up(matched),

@@ -32,8 +32,9 @@ use crate::v3::errors::v3_error;
 const MAX_SMALL_READS: usize = 2;
 const SMALL_BYTES: usize = 512 << 10;
 
-/// The pool memory that a page of this size needs until it is sent. gRPC sends large events as they
-/// are, and frees the others as it copies them, so its copy counts only above `LARGE_BYTES`.
+/// The pool memory that a page of this size needs until it is sent: the page and its encoded copy.
+/// For gRPC, the copy of a page of up to `LARGE_BYTES` is negligible and is left out, because gRPC
+/// sends large events without copying them, and frees the others as it copies them.
 fn pooled_bytes(page_bytes: usize, encoding: Encoding) -> usize {
     match encoding {
         Encoding::Protobuf if page_bytes <= LARGE_BYTES => page_bytes,
@@ -69,6 +70,7 @@ pub(crate) struct Pages {
     state: State,
     small_reads: Limit,
     large_read: Limit,
+    /// Lets watchers that wait for the same small page share one read.
     shared: Arc<SharedPages>,
 }
 
@@ -96,6 +98,7 @@ impl Pages {
         let budget = &self.context.memory().small_pages;
         let mut memory = budget.nothing();
         loop {
+            // Register before queuing, so that a watcher ahead that reads this page keeps it.
             let waiter = self.shared.join(fetch);
             let turn = self.small_reads.take(1).await;
             let (result, turn) = match waiter.page() {
@@ -105,6 +108,7 @@ impl Pages {
             let page = result?;
             let bytes = pooled_bytes(page.size_bytes(), encoding);
             if memory.try_resize(bytes) {
+                // Keep the page for other watchers that wait for it, if there is memory for that.
                 waiter.offer(&page, || budget.try_reserve(page.size_bytes()));
                 return Ok(with_memory(page, memory, encoding));
             }
@@ -118,6 +122,8 @@ impl Pages {
     async fn read_large(&self, mut fetch: Fetch, encoding: Encoding) -> Result<Page, Error> {
         let shares = self.context.memory();
         let deadline = Instant::now() + RESPONSE_TIMEOUT;
+        // The steps reserve twice their limit from the pool, even for JSON, which needs 7/3. The
+        // reservation only shrinks afterwards, so it can be up to a seventh short for a JSON page.
         let mut steps =
             ReadSteps::new(shares, &shares.v3_watchers, Encoding::Protobuf, 2 * SMALL_BYTES);
         loop {
