@@ -1,7 +1,7 @@
 //! The compaction mode `fit` on unequal members, which restart, skip revisions and share their hosts.
 //!
-//! After each round of writes, no member may keep more history than its limits allow, and some
-//! member must keep nearly that much.
+//! After each round of writes, no member may keep more history than its limits allow. If the round
+//! has discarded history, some member must keep nearly that much.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -27,7 +27,7 @@ const BATCH_KEYS: usize = 100;
 const PAUSE: Duration = Duration::from_millis(20);
 /// How long the members get to compact.
 const SETTLING_TIME: Duration = Duration::from_secs(2);
-/// The least that the tightest member keeps of its budget, once anything has been discarded.
+/// The least that the tightest member keeps of its budget, after history has been discarded.
 const LEAST_PERCENT: u64 = 75;
 
 async fn execute(world: &World, command: Command) -> Option<i64> {
@@ -71,6 +71,7 @@ async fn script(world: &Rc<World>) -> Result<(), String> {
         revision = put_batch(world, first, key_count).await.unwrap_or(revision);
     }
     sleep(SETTLING_TIME).await;
+    let mut compacted = 0;
     for _ in 0..ROUNDS {
         let (id, fault) = (any_member(world), world.random().random_range(0..5));
         match fault {
@@ -93,7 +94,7 @@ async fn script(world: &Rc<World>) -> Result<(), String> {
         if highest_percent(&accounts(world)) > 100 {
             sleep(SETTLING_TIME / 2).await;
         }
-        check(world).await?;
+        compacted = check(world, compacted).await?;
     }
     Ok(())
 }
@@ -106,11 +107,14 @@ fn highest_percent(accounts: &[ResourceAccount]) -> u64 {
     accounts.iter().map(kept_percent).max().unwrap_or(0)
 }
 
-async fn check(world: &World) -> Result<(), String> {
+/// Checks a round that began with the history compacted up to `before`, and returns how far it is
+/// compacted now. A round that discards nothing has no lower bound, because a restart rebuilds the
+/// index more densely, so that the same history takes less of the budget.
+async fn check(world: &World, before: i64) -> Result<i64, String> {
     let accounts = accounts(world);
     let percent = highest_percent(&accounts);
     let compacted = world.within(1, async |_, api| api.v3().status().compacted).await;
-    let has_discarded = compacted > Some(0);
+    let has_discarded = compacted > Some(before);
     world.count(|counts| counts.fitted_rounds += u64::from(has_discarded));
     world.note(|| format!("{percent}% of the budget stays, from revision {compacted:?} on"));
     if percent > 100 {
@@ -119,7 +123,7 @@ async fn check(world: &World) -> Result<(), String> {
     if has_discarded && percent < LEAST_PERCENT {
         return Err(format!("only {percent}% of the history's budget stays: {accounts:?}"));
     }
-    Ok(())
+    Ok(compacted.unwrap_or(before))
 }
 
 fn run(seed: u64, bug: Option<Bug>) -> seeds::Run<Statistics> {
@@ -131,6 +135,11 @@ fn the_history_stays_close_to_its_budget() {
     let count = seeds::number_from_environment("SIM_SEEDS").map_or(6, |it| it.div_ceil(20));
     let seen = seeds::run_count("raft::fitting", count, |seed| run(seed, None));
     assert!(seen.fitted_rounds >= count && seen.foreign_shortages > 0, "{seen}");
+}
+
+#[test]
+fn a_restart_that_shrinks_the_index_discards_nothing() {
+    assert_eq!(run(789, None).1, Ok(()));
 }
 
 #[test]
