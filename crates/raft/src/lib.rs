@@ -4,7 +4,7 @@
 //! section. "The dissertation" is Ongaro's.
 //!
 //! openraft implements the algorithm: elections with pre-vote, log replication, commitment, joint
-//! membership and leadership transfer, with [nine exceptions](#where-we-depart-from-openraft). This
+//! membership and leadership transfer, with [ten exceptions](#where-we-depart-from-openraft). This
 //! crate adds log storage, the state machine, snapshots, request handling, bootstrap and
 //! self-repair.
 //!
@@ -85,9 +85,9 @@
 //!
 //! # Where we depart from openraft
 //!
-//! Each of these optimizations depends on the behavior of the pinned release of openraft, so check
-//! them when you upgrade it. Each has *planted bugs*: deliberate bugs behind `is_planted!`, which
-//! the tests in `tests/sim/raft/` enable and must find.
+//! Each of these departures depends on the behavior of the pinned release of openraft, so check
+//! them when you upgrade it. The first nine are optimizations, and have *planted bugs*: deliberate
+//! bugs behind `is_planted!`, which the tests in `tests/sim/raft/` enable and must find.
 //!
 //! 1. **A follower treats the leader's reply as a commit notice** (`replication/commit_notice.rs`).
 //!    The reply to a forwarded write proves that its entry is committed. The follower then passes
@@ -122,6 +122,9 @@
 //! 9. **Granted pre-votes are held back while a rival with a lower ID campaigns**
 //!    (`transport/election_order.rs`). openraft drops its own round of pre-votes when it grants the
 //!    rival's vote, and then ignores the late grants. Bug: `CampaignsBesideRival`.
+//! 10. **A peer's vote for this replica in a term that it has not reached is reported as a vote for
+//!     nobody** (`Reply::disown_vote`). The vote was for another store of this member. The replica
+//!     enters that term as a follower. A unit test and a seed of `only_copy.rs` check this.
 //!
 //! # Not implemented
 //!

@@ -148,8 +148,7 @@ impl PeerChecks {
     }
 
     fn last_plausible_term(&self) -> u64 {
-        let known = lock(&self.core.log).vote.map_or(0, |vote| vote.leader_id.term);
-        known.saturating_add(MAX_TERMS)
+        lock(&self.core.log).term().saturating_add(MAX_TERMS)
     }
 
     /// Checks that a vote is for its sender and has a plausible term. Returns the term.

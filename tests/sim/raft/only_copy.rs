@@ -191,6 +191,11 @@ fn the_right_directories_have_every_acknowledged_change() {
 }
 
 #[test]
+fn a_candidate_does_not_adopt_the_vote_for_its_other_directory() {
+    assert_eq!(run(4477, false).result.err(), None);
+}
+
+#[test]
 fn finds_repairs_and_resumptions_that_destroy_the_only_copy() {
     for bug in [Bug::DeletesStaleStores, Bug::ResumesOverOwnEntries] {
         let run_with = |seed, is_planted: bool| {

@@ -26,7 +26,7 @@ use crate::types::command::Output;
 use crate::types::generations::KnownGenerations;
 use crate::types::{
     AppendRequest, Publication, Published, SnapshotMeta, StoredMembership, TransferError,
-    TransferRequest, Vote, VoteResponse,
+    TransferRequest, Vote, VoteResponse, spent_vote,
 };
 
 pub use raft_rpcs::{AppendResponse, VoteRequest};
@@ -272,6 +272,26 @@ pub enum Reply {
     Executed(Result<Box<Indexed<Output>>, RequestError>),
 }
 
+impl Reply {
+    /// Replaces a vote for replica `own` that is in a later term than `own_term` by a spent vote in
+    /// that term. The replica has never campaigned in such a term, so the vote was for a store that
+    /// it has lost or that a copy has replaced. openraft would take the vote for its own: it would
+    /// continue its campaign in the earlier term, or even lead the later term without an election.
+    pub(crate) fn disown_vote(&mut self, own: ReplicaId, own_term: impl FnOnce() -> u64) {
+        if let Reply::Voted(VoteResponse { vote, .. })
+        | Reply::PreVoted(VoteResponse { vote, .. })
+        | Reply::Appended(AppendResponse::HigherVote(vote))
+        | Reply::Snapshot(
+            SnapshotReply::Installed { vote } | SnapshotReply::HigherVote { vote },
+        ) = self
+            && vote.leader_id.voted_for == own
+            && vote.leader_id.term > own_term()
+        {
+            *vote = spent_vote(vote.leader_id.term);
+        }
+    }
+}
+
 /// The response to a chunk of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SnapshotReply {
@@ -342,5 +362,36 @@ pub struct NotLeader(pub Option<ReplicaId>);
 impl From<NotLeader> for Reply {
     fn from(NotLeader(leader): NotLeader) -> Self {
         Reply::NotLeader { leader }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_vote_for_this_replica_in_a_term_that_it_has_not_reached_is_disowned() {
+        let replies = |vote| {
+            [
+                Reply::Voted(VoteResponse::new(vote, None, false)),
+                Reply::PreVoted(VoteResponse::new(vote, None, false)),
+                Reply::Appended(AppendResponse::HigherVote(vote)),
+                Reply::Snapshot(SnapshotReply::Installed { vote }),
+                Reply::Snapshot(SnapshotReply::HigherVote { vote }),
+            ]
+        };
+        // This is replica 1, in term 3.
+        for (vote, expected) in [
+            (Vote::new(4, 1), spent_vote(4)),
+            (Vote::new_committed(9, 1), spent_vote(9)),
+            (Vote::new(3, 1), Vote::new(3, 1)),
+            (Vote::new_committed(3, 1), Vote::new_committed(3, 1)),
+            (Vote::new_committed(9, 2), Vote::new_committed(9, 2)),
+        ] {
+            for (mut reply, expected) in replies(vote).into_iter().zip(replies(expected)) {
+                reply.disown_vote(1, || 3);
+                assert_eq!(format!("{reply:?}"), format!("{expected:?}"));
+            }
+        }
     }
 }

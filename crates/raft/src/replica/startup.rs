@@ -96,7 +96,7 @@ impl Replica {
             let network = Network::new(&settings, peers.clone(), &state, &log_store, &snapshots);
             let machine = StateMachine::new(state.clone(), jobs.clone(), snapshots.clone());
             let id = settings.id;
-            let term = lock(&log).vote.map_or(0, |vote| vote.leader_id.term);
+            let term = lock(&log).term();
             let consensus = Consensus::start(id, config, network.clone(), log_store, machine, term);
             let consensus = Runtime::scope(settings.seed, consensus).await;
             let consensus = consensus.map_err(|error| StartError::Raft(error.to_string()))?;

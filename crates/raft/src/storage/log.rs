@@ -59,6 +59,11 @@ pub struct LogIndex {
 const SLOW_SYNC: Duration = Duration::from_millis(1);
 
 impl LogIndex {
+    /// The term of the durable vote.
+    pub(crate) fn term(&self) -> u64 {
+        self.vote.map_or(0, |vote| vote.leader_id.term)
+    }
+
     /// Since when the oldest pending write has been waiting for the disk.
     pub(crate) fn waiting_since(&self) -> Option<Instant> {
         self.writing_since.into_iter().chain(self.staging_since).min()

@@ -35,6 +35,7 @@ use crate::message::{AppendResponse, Call, Lane, Reply, VoteRequest};
 use crate::settings::Settings;
 use crate::state_machine::state::State;
 use crate::storage::compaction::Retention;
+use crate::storage::log::SharedLog;
 use crate::storage::log_store::LogStore;
 use crate::storage::machine_adapter::SnapshotRows;
 use crate::storage::snapshot::Snapshots;
@@ -47,6 +48,9 @@ use crate::types::{
 /// Creates openraft's RPC clients, and holds the state that they share.
 #[derive(Clone)]
 pub struct Network {
+    id: ReplicaId,
+    /// This replica's log, which has its vote.
+    log: SharedLog,
     /// The transport that delivers the messages.
     pub peers: OwnPeers,
     /// The applied state, whose membership has the current peer URLs.
@@ -100,6 +104,8 @@ impl Network {
     ) -> Network {
         let (members, own_log) = (state.clone(), log.log.clone());
         Network {
+            id: settings.id,
+            log: log.log.clone(),
             peers,
             state: state.clone(),
             snapshots: snapshots.clone(),
@@ -179,7 +185,10 @@ impl LaneClient {
             Ok(Reply::OtherCluster { held }) => {
                 Err(unreachable(&other_cluster(self.to, held, peers.cluster().get())))
             }
-            Ok(reply) => Ok(reply),
+            Ok(mut reply) => {
+                reply.disown_vote(self.network.id, || lock(&self.network.log).term());
+                Ok(reply)
+            }
             Err(RpcError::NotSent(why)) => Err(unreachable(&why)),
             Err(RpcError::MaybeDelivered(why)) => Err(NetworkError::from_string(why).into()),
         }

@@ -1,7 +1,6 @@
 //! Restricts votes, campaigns and entries, so that a store that may have lost data does no harm.
 //! [`crate::repair`] has the safety argument, and `history.rs` the rules for copies.
 
-use identity::ReplicaId;
 use os::lock;
 
 use super::Trust;
@@ -9,10 +8,7 @@ use super::history::overwrites;
 use crate::message::{Call, VoteRequest};
 use crate::types::command::LogCommand;
 use crate::types::reports::{Position, RepairCall};
-use crate::types::{Entry, Payload, Request, Vote, position_of};
-
-/// Voting for this ID uses up the replica's vote in a term.
-const NOBODY: ReplicaId = ReplicaId::MAX;
+use crate::types::{Entry, Payload, Request, position_of, spent_vote};
 
 impl Trust {
     /// Rejects the calls that this replica must not serve while a store is untrusted.
@@ -75,14 +71,14 @@ impl Trust {
     }
 
     pub(crate) fn durable_term(&self) -> u64 {
-        lock(&self.core.log).vote.map_or(0, |vote| vote.leader_id.term)
+        lock(&self.core.log).term()
     }
 
     /// Enters a term and uses up this replica's vote in it. Returns false if the vote is rejected,
     /// as it is while the lease of an earlier leader lasts.
     pub(crate) async fn enter_term(&self, term: u64) -> Result<bool, String> {
         if self.durable_term() < term {
-            let request = VoteRequest::new(Vote::new(term, NOBODY), lock(&self.core.log).last);
+            let request = VoteRequest::new(spent_vote(term), lock(&self.core.log).last);
             let response = self.core.consensus.request_vote(request).await;
             return Ok(response.map_err(|error| error.to_string())?.vote_granted);
         }

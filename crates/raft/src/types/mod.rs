@@ -102,6 +102,11 @@ pub fn elapsed_since(moment: alias::SerdeInstantOf<Types>) -> Duration {
     moment.into_inner().elapsed()
 }
 
+/// A vote for no member. A replica that has it cannot vote for a candidate in that term.
+pub fn spent_vote(term: u64) -> Vote {
+    Vote::new(term, ReplicaId::MAX)
+}
+
 /// Converts a log ID to a `(term, index)` pair.
 pub fn position_of(id: LogId) -> Position {
     (**id.committed_leader_id(), id.index)
