@@ -181,6 +181,11 @@ fn a_repaired_member_gets_the_entries_after_its_snapshot() {
     assert_eq!(run(1322, false).result.err(), None);
 }
 
+#[test]
+fn a_removal_that_was_overwritten_does_not_block_a_repair() {
+    assert_eq!(run(7703, false).result.err(), None);
+}
+
 /// Runs the seed in `SIM_SEED` and prints all that happens.
 #[test]
 #[ignore = "it replays the seed in SIM_SEED"]

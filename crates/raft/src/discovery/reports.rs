@@ -12,6 +12,7 @@ use os::lock;
 use super::Discovery;
 use crate::core::Core;
 use crate::trust::Trust;
+use crate::trust::history::contradicts;
 use crate::trust::scrubs::ScrubStatus;
 use crate::types::reports::{KnownMembership, Report, Reports};
 use crate::types::{StoredMembership, position_of};
@@ -44,14 +45,19 @@ impl Reporter {
         *lock(&self.digest) = Some(digest);
     }
 
-    /// Builds this replica's report for member `to`.
-    pub(crate) async fn report(&self, to: ReplicaId) -> Report {
+    /// The newest membership that this replica knows without the reports of its peers.
+    async fn own_membership(&self) -> KnownMembership {
         let members = self.discovery.newest_members().await.unwrap_or_default();
-        let member_list = KnownMembership {
+        KnownMembership {
             since: members.log_id().map(position_of),
             voters: members.membership().get_joint_config().clone(),
             urls: members.nodes().map(|(id, it)| (*id, it.peer_url.clone())).collect(),
-        };
+        }
+    }
+
+    /// Builds this replica's report for member `to`.
+    pub(crate) async fn report(&self, to: ReplicaId) -> Report {
+        let member_list = self.own_membership().await;
         // Read in this order, so that the reported log includes the applied entry.
         let applied = self.core.state.summary().applied;
         let term_ends = self.core.consensus.term_ends().await.unwrap_or_default();
@@ -65,7 +71,7 @@ impl Reporter {
             is_suspect: self.scrub_status.is_suspect(),
             life: self.core.settings.seed,
             has_served: self.trust.has_served(log.last.map(position_of)),
-            term: log.vote.map_or(0, |vote| vote.leader_id.term).max(term),
+            term: log.term().max(term),
             last: log.last.max(last_applied).map(position_of),
             applied: applied.last.map(position_of),
             term_ends,
@@ -114,14 +120,45 @@ impl Reporter {
             Some((*id, self.core.report_of(cluster, (*id, url), timeout).await?))
         });
         let mut reports = Reports::from_iter(join_all(asked).await.into_iter().flatten());
-        let mut member_list = own.member_list.clone();
         reports.insert(me, own);
-        for report in reports.values() {
-            if report.member_list.since > member_list.since {
-                member_list = report.member_list.clone();
-            }
-        }
+        let member_list = newest_membership(me, self.own_membership().await, &reports);
         self.discovery.set_member_list(member_list.clone());
         (member_list, reports)
+    }
+}
+
+/// Chooses the newest of the replica's `own` membership and the reported ones. `reports` include
+/// the replica's own, which must not be more recent than `own`.
+fn newest_membership(me: ReplicaId, own: KnownMembership, reports: &Reports) -> KnownMembership {
+    // A membership that precedes the applied entry, and is newer than the one in the log, was
+    // overwritten before it was committed. That holds only if all members share one history.
+    let has_fork = reports.values().any(|other| contradicts(&reports[&me], other));
+    let known_until = own.since.max(reports[&me].applied.filter(|_| !has_fork));
+    let newer = reports.values().map(|it| &it.member_list).filter(|it| it.since > known_until);
+    newer.max_by_key(|it| it.since).cloned().unwrap_or(own)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_overwritten_membership_is_dropped_but_that_of_another_history_is_not() {
+        let membership = |since| KnownMembership { since: Some(since), ..Default::default() };
+        let report = |since, applied| Report {
+            member_list: membership(since),
+            applied: Some(applied),
+            ..Report::default()
+        };
+        // Replica 1 has the membership of entry (1, 1), and has applied entry (5, 20).
+        for (what, other, expected) in [
+            ("overwritten", report((4, 10), (5, 19)), (1, 1)),
+            ("not received yet", report((5, 21), (5, 19)), (5, 21)),
+            ("another history", report((4, 90), (4, 100)), (4, 90)),
+        ] {
+            let reports = Reports::from([(1, report((1, 1), (5, 20))), (2, other)]);
+            let newest = newest_membership(1, membership((1, 1)), &reports);
+            assert_eq!(newest.since, Some(expected), "{what}");
+        }
     }
 }
