@@ -12,7 +12,7 @@ use std::time::Duration;
 use identity::{FeatureLevel, Raise, is_planted};
 use kv::RequestError;
 use os::lock;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 use crate::condition::Event;
 use crate::condition::cause::Cause;
@@ -21,6 +21,7 @@ use crate::core::leader_calls::unexpected;
 use crate::discovery::Discovery;
 use crate::leadership::placement::transfers::Placement;
 use crate::message::{Call, Lane, NotLeader, Reply};
+use crate::reads::Reads;
 use crate::storage::log::ClusterRecord;
 use crate::trust::Trust;
 use crate::types::{Publication, Published, Request, Response};
@@ -36,6 +37,7 @@ pub struct Publisher {
     pub core: Arc<Core>,
     pub trust: Arc<Trust>,
     pub discovery: Arc<Discovery>,
+    pub reads: Arc<Reads>,
     pub placement: Arc<Placement>,
     pub appender: Arc<Appender>,
 }
@@ -62,7 +64,17 @@ impl Publisher {
         publication: Publication,
         deadline: Instant,
     ) -> Result<Result<Published, RequestError>, NotLeader> {
-        if let Some(rejection) = self.core.state.members().rejection_of(&publication) {
+        let mut rejection = self.core.state.members().rejection_of(&publication);
+        if rejection == Some(Published::OtherNonce) {
+            // This rejection stops the member, and a committed entry may have readmitted it.
+            let read_index = self.reads.confirm_leadership().await?.index;
+            if timeout_at(deadline, self.core.state.applied(read_index)).await.is_err() {
+                let why = "the leader has not applied its committed entries yet";
+                return Ok(Err(RequestError::Failed(why.into())));
+            }
+            rejection = self.core.state.members().rejection_of(&publication);
+        }
+        if let Some(rejection) = rejection {
             return Ok(Ok(rejection));
         }
         if let Some(level) = self.level_due()
@@ -119,6 +131,14 @@ impl Publisher {
         if let Some(rejection) = self.core.state.members().rejection_of(&publication) {
             return Ok(rejection);
         }
+        self.ask_leader(publication, deadline).await
+    }
+
+    async fn ask_leader(
+        &self,
+        publication: Publication,
+        deadline: Instant,
+    ) -> Result<Published, RequestError> {
         let call = |_| Call::Publish(publication.clone());
         let serve = async |_| self.answer_publication(publication.clone()).await;
         match self.core.at_leader(deadline, Lane::Forward, call, serve).await? {
@@ -130,15 +150,24 @@ impl Publisher {
     /// Asks the leader to record this replica's profile. Returns whether the publication was
     /// accepted or rejected. If so, the caller, `tend`, pauses before another attempt.
     ///
-    /// `OtherNonce` stops the replica. A repaired member's own state may have its old nonce until
-    /// it applies the entry that readmitted it. So `tend` calls this only while the store is
-    /// trusted, and a new store is trusted only once it has applied that entry. This does not cover
-    /// a restart in between: a store that starts with the entry in its log need not apply it first.
+    /// `OtherNonce` stops the replica. A repaired member's own state has its old nonce until it
+    /// applies the entry that readmitted it. `tend` calls this only while the store is trusted, so
+    /// that entry is in the log, and this waits until the log is applied.
     pub(crate) async fn publish_itself(&self) -> bool {
-        if self.core.state.members().url(self.core.id).is_none() {
-            return false;
-        }
-        match self.request_publication(self.publication(), Instant::now() + PUBLISH_TIMEOUT).await {
+        let (publication, deadline) = (self.publication(), Instant::now() + PUBLISH_TIMEOUT);
+        let rejection = self.core.state.members().rejection_of(&publication);
+        let published = match rejection {
+            None => self.ask_leader(publication, deadline).await,
+            Some(Published::OtherNonce) => {
+                let logged = lock(&self.core.log).last.map_or(0, |last| last.index);
+                if timeout_at(deadline, self.core.state.applied(logged)).await.is_err() {
+                    return false;
+                }
+                self.request_publication(publication, deadline).await
+            }
+            Some(Published::NotMember | Published::Noted) => return false,
+        };
+        match published {
             Ok(Published::Noted | Published::NotMember) => true,
             Ok(Published::OtherNonce) => {
                 self.end_as_forgotten();

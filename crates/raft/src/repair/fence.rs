@@ -240,8 +240,7 @@ impl Fence {
         let mut asks_at = Instant::now() + FLOOR_INTERVAL;
         while let Condition::CatchingUp { doubt, floor } = self.trust.condition() {
             // A torn store needs the floor only in its log. A new store must also apply it: the
-            // floor is its admission, and until then its state lacks its nonce (see
-            // `publish_itself`).
+            // floor is its admission, and until then its state lacks its nonce.
             let reached = match doubt {
                 DistrustReason::Torn => lock(&self.core.log).last,
                 _ => self.core.state.summary().applied.last,

@@ -128,7 +128,7 @@ impl Parts {
         let appender = Arc::new(appender);
         let forwarder = connect!(Forwarder { core, capacity, follower });
         let submitter = connect!(Submitter { core, capacity, reads, appender, forwarder });
-        let publisher = connect!(Publisher { core, trust, discovery, placement, appender });
+        let publisher = connect!(Publisher { core, trust, discovery, reads, placement, appender });
         let divergence = connect!(Divergence { core, trust, discovery, reporter });
         let fence = connect!(Fence { core, trust, discovery, reporter, divergence });
         let departure = Arc::new(Departure::new(core.clone(), reporter.clone(), placement.clone()));
