@@ -122,10 +122,7 @@ impl Pages {
     async fn read_large(&self, mut fetch: Fetch, encoding: Encoding) -> Result<Page, Error> {
         let shares = self.context.memory();
         let deadline = Instant::now() + RESPONSE_TIMEOUT;
-        // The steps reserve twice their limit from the pool, even for JSON, which needs 7/3. The
-        // reservation only shrinks afterwards, so it can be up to a seventh short for a JSON page.
-        let mut steps =
-            ReadSteps::new(shares, &shares.v3_watchers, Encoding::Protobuf, 2 * SMALL_BYTES);
+        let mut steps = ReadSteps::new(shares, &shares.v3_watchers, encoding, 2 * SMALL_BYTES);
         loop {
             let turn = self.large_read.take(1).await;
             let memory = steps.reserve(None).await.map_err(v3_error)?;
