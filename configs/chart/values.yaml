@@ -83,7 +83,8 @@ tls:
 auth:
   # A Secret with one key for each user, which holds the password. The key `root` is required.
   existingSecret: ""
-  # The users other than root, such as {name: shop, role: write, prefix: shop}.
+  # The users other than root, such as {name: shop, role: write, prefix: /shop/}.
+  # With `caspaxos`, the prefix is a key or directory, without a slash at either end.
   # The role is `read` or `write`. Without a prefix, it applies to all keys.
   users: []
   # With `caspaxos`, pods do not start without the Secret on volumes that had users. This lets them,

@@ -96,6 +96,7 @@ fn require_for(
         names.extend(dialed_host(deployment));
     }
     tls.require(purpose, names)?;
+    missing.sort();
     missing.dedup();
     let warning =
         |host| format!("the certificate lacks {host}; clients using that address will reject it");
