@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Put and get random keys on a running cluster with concurrent clients, and
-# verify the responses (docs/lab/suites.md):
+# verify the responses (docs/origins/perseus.md#request-suites):
 #
 #   bin/concurrent-suite.sh static|dynamic [CLUSTER.json] [options of perseus suite]
 #

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Run the example cluster (docs/start/gryadka-example.md) until Ctrl-C: three full
+# Run the example cluster (docs/origins/gryadka-example.md) until Ctrl-C: three full
 # nodes p1 to p3, each with an acceptor and a proposer, and a stand-by acceptor
 # a4. Data is kept between runs.
 #

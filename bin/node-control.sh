@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Add a4 to the example cluster (docs/start/gryadka-example.md) as its fourth acceptor, one
+# Add a4 to the example cluster (docs/origins/gryadka-example.md) as its fourth acceptor, one
 # step at a time.
 #
 #   bin/node-control.sh [--redis] STEP

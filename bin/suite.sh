@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Put and get random keys on a running cluster, one request at a time, and
-# verify the responses (docs/lab/suites.md):
+# verify the responses (docs/origins/perseus.md#request-suites):
 #
 #   bin/suite.sh static|dynamic [CLUSTER.json] [options of perseus suite]
 #

@@ -1,4 +1,4 @@
-# The programs in a container (docs/run/containers.md):
+# The programs in a container (docs/etcd/containers.md):
 #
 #   docker build -f configs/Dockerfile -t gryadka:0.10.0 .
 ARG BASE=debian:bookworm-slim

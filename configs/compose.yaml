@@ -1,4 +1,4 @@
-# Two clusters of three nodes, without authentication (docs/run/containers.md):
+# Two clusters of three nodes, without authentication (docs/etcd/containers.md):
 #
 #   docker compose -f configs/compose.yaml build p1
 #   docker compose -f configs/compose.yaml up

@@ -1,5 +1,5 @@
 # Three members that serve etcd v3 at gryadka-client:2379, without authentication. The membership
-# is fixed, and a pod is updated when you delete it (docs/run/containers.md).
+# is fixed, and a pod is updated when you delete it (docs/etcd/containers.md).
 #
 #   kubectl apply -f configs/statefulset.yaml
 #

@@ -1,4 +1,4 @@
-# docs/run/kubernetes.md in gryadka's source has the procedures that use these values.
+# docs/kubernetes/install.md in gryadka's source has the procedures that use these values.
 
 # `raft` runs gryadka-etcd, which serves etcd v3 on port 2379. `caspaxos` serves Redis locks on
 # port 6379 and etcd v2 on port 2379. It cannot be changed after the installation.

@@ -1,4 +1,4 @@
-# Runs kubeadm's static pod on this image (docs/run/containers.md):
+# Runs kubeadm's static pod on this image (docs/etcd/containers.md):
 #
 #   kubeadm init --patches configs/kubeadm-patches
 #

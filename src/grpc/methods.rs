@@ -144,7 +144,7 @@ pub fn unimplemented(path: &str) -> Error {
         return Error::new(Code::Unimplemented, why);
     }
     let why = format!(
-        "unknown method {path:.100}; docs/reference/etcd-v3.md lists the supported methods"
+        "unknown method {path:.100}; docs/etcd/clients.md#etcd-v3-api lists the supported methods"
     );
     Error::new(Code::Unimplemented, why)
 }

@@ -43,7 +43,7 @@
 # A round that does not pass leaves its history, logs and data in a temporary directory.
 #
 # It needs Go 1.27, and root or sudo. It builds the previous release from git, unless GRYADKA_BEFORE
-# names a directory with its programs. docs/lab/robustness.md says what a pass shows.
+# names a directory with its programs. docs/lab/long-runs.md#etcds-robustness-tests says what a pass shows.
 #
 # Examples:
 #

@@ -119,7 +119,7 @@ tac configs/Dockerfile | sed '/^FROM/q' | grep -c '^RUN.* ca-certificates' >/dev
 
 {
   echo "# Three members that serve etcd v3 at gryadka-client:2379, without authentication. The membership"
-  echo "# is fixed, and a pod is updated when you delete it (docs/run/containers.md)."
+  echo "# is fixed, and a pod is updated when you delete it (docs/etcd/containers.md)."
   echo "#"
   echo "#   kubectl apply -f configs/statefulset.yaml"
   echo "#"

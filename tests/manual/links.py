@@ -72,7 +72,7 @@ def problems() -> Iterator[tuple[Path, str]]:
             if not (ROOT / path).exists():
                 yield file, f"{path} does not exist"
 
-    metrics = DOCS / "reference/metrics.md"
+    metrics = DOCS / "reference/health.md"
     code = "".join(it.read_text() for it in sources if it.suffix == ".rs" and "src" in it.parts)
     for name in re.findall(r"`((?:gryadka|etcd|grpc)_\w+)`", metrics.read_text()):
         if f'"{name}"' not in code:

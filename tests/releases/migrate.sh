@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the steps of docs/history/migrate.md in an unpacked fixture (the working directory).
+# Runs the steps of docs/origins/migrate.md in an unpacked fixture (the working directory).
 #
 #   tests/releases/migrate.sh caspaxos|redis|raft|raftkvd
 #

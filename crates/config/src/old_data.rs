@@ -19,20 +19,20 @@ pub enum OldData {
     /// The data directory has not been migrated.
     #[error(
         "{0} holds data of the first release (900dea8); stop all nodes and run `gryadka-migrate \
-         --cluster-id ID {0}` (docs/history/migrate.md)"
+         --cluster-id ID {0}` (docs/origins/migrate.md)"
     )]
     Unmigrated(PathBuf),
     /// The migration of the data directory is running or was interrupted.
     #[error(
         "the migration of {0} is incomplete; run `gryadka-migrate --cluster-id ID {0}` again \
-         (docs/history/migrate.md)"
+         (docs/origins/migrate.md)"
     )]
     Interrupted(PathBuf),
     /// The data is in the default directory of 900dea8, and the node would start empty.
     #[error(
         "{new} is empty, but {old}, this node's default data directory in the first release \
          (900dea8), holds data; run `mkdir -p {new} && mv {old}/* {new}`, then `gryadka-migrate \
-         --cluster-id ID {new}` (docs/history/migrate.md)"
+         --cluster-id ID {new}` (docs/origins/migrate.md)"
     )]
     Misplaced {
         /// The directory that holds the data.
@@ -43,7 +43,7 @@ pub enum OldData {
     /// The data directory belongs to etcd or `gryadka-etcd`, and the node would start empty.
     #[error(
         "{0} holds the data of etcd or gryadka-etcd in member/; start gryadka-etcd on it \
-         (docs/run/from-etcd.md), or choose another data directory"
+         (docs/etcd/from-etcd.md), or choose another data directory"
     )]
     Etcd(PathBuf),
 }

@@ -97,7 +97,7 @@ impl Cause {
             Self::DataDirectory => {
                 "its data directory was deleted, moved or mounted over, so it stores nothing; put \
                  the directory back, or save a backup before a restart loses its data; see \
-                 docs/run/disasters.md#the-data-directory-is-gone"
+                 docs/etcd/disasters.md#the-data-directory-is-gone"
             }
             Self::NoQuorum => "it has no quorum",
             Self::Closed => "it does not admit clients yet",
@@ -123,7 +123,7 @@ impl Cause {
             }
             Self::SafetyCopy => {
                 "it keeps a safety copy, which may hold acknowledged writes; see \
-                 docs/run/disasters.md#members-started-from-old-data"
+                 docs/etcd/disasters.md#members-started-from-old-data"
             }
             Self::Certificates => {
                 "it could not restart with its certificate files; correct the file that its log \

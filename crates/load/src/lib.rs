@@ -1,7 +1,7 @@
 //! The load generator: clients that increment counters, with one line of results per second.
 //!
 //! There are two workloads, modelled on *upstream* programs such as Rystsov's Perseus; see
-//! `docs/start/origins.md`. In [`increments`], every connection increments its own key, so only a
+//! `docs/origins/README.md`. In [`increments`], every connection increments its own key, so only a
 //! failure can stop it. In [`counters`], a few clients race to increment a few keys on random
 //! nodes. An iteration is a read followed by a write.
 //!

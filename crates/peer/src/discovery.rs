@@ -90,7 +90,7 @@ async fn ask(pool: &DiscoveryClient, peer: &HttpUrl) -> Result<Members, Failure>
             if version["etcdserver"].is_string() && version["gryadka"].is_null() {
                 return Err(Failure::Permanent(format!(
                     "{peer} runs etcd, whose clusters gryadka-etcd cannot join; stop all members \
-                     and start gryadka-etcd on their data directories (docs/run/from-etcd.md)"
+                     and start gryadka-etcd on their data directories (docs/etcd/from-etcd.md)"
                 )));
             }
             Err(transient("not a peer listener of gryadka-etcd".into()))

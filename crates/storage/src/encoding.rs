@@ -24,7 +24,7 @@ pub fn encoded_level(bytes: &[u8]) -> Result<FeatureLevel, String> {
     level.is_supported().then_some(level).ok_or_else(|| {
         format!(
             "it is in format {version}, which this release does not read; run the release that \
-             wrote it, or move the data (docs/run/upgrade.md)"
+             wrote it, or move the data (docs/etcd/upgrade.md)"
         )
     })
 }

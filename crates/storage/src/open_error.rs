@@ -104,12 +104,12 @@ pub(super) const PRE_LOG_FORMAT: &str = "4 or older";
 
 fn format_remedy(directory: &str, found: &str) -> String {
     if found != PRE_LOG_FORMAT {
-        return "run the release that wrote it (docs/run/upgrade.md)".into();
+        return "run the release that wrote it (docs/etcd/upgrade.md)".into();
     }
     let parent = Path::new(directory).parent().filter(|path| !path.as_os_str().is_empty());
     format!(
-        "stop all nodes and run `gryadka-migrate --cluster-id ID {}` (docs/history/migrate.md, \
-         docs/run/upgrade.md)",
+        "stop all nodes and run `gryadka-migrate --cluster-id ID {}` (docs/origins/migrate.md, \
+         docs/etcd/upgrade.md)",
         parent.unwrap_or(Path::new(".")).display()
     )
 }

@@ -114,7 +114,7 @@ impl HealthWatch {
                     let advice = format!(
                         "a restore is awaited (--await-restore), but the member at {url} has \
                          responded with the data of cluster {cluster}, which may be newer than \
-                         any backup; to keep it, see docs/run/disasters.md#a-majority-is-lost"
+                         any backup; to keep it, see docs/etcd/disasters.md#a-majority-is-lost"
                     );
                     log::error!("{}: {advice}", state.node);
                     return self.state.context().survivor_advice.set(advice).ok();

@@ -124,7 +124,7 @@ impl Repair {
         for name in own_facts(&self.data).kept() {
             log::warn!(
                 "{}: an earlier store is kept in {}. Delete it if the cluster has the right data; \
-                 otherwise see docs/run/disasters.md#members-started-from-old-data",
+                 otherwise see docs/etcd/disasters.md#members-started-from-old-data",
                 self.name,
                 self.data.store_path().join(name).display()
             );

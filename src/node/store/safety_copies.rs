@@ -27,7 +27,7 @@ const DIRECTORY: &str = "safety-copies";
 const INCOMPLETE: &str = ".incomplete-";
 /// The pause before a failed copy is retried, since proposers ask several times a second.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
-const MANUAL: &str = "docs/run/node-disasters.md";
+const MANUAL: &str = "docs/gryadka/disasters.md";
 
 /// Deletes the copies that a crash has left incomplete, and reminds the operator of the others.
 pub fn review(data_dir: &Path) {

@@ -50,7 +50,7 @@ const MAX_RESCAN_TIMEOUT: Duration = Duration::from_secs(30);
 const RESUMING: &str = "the acceptors have come back from copies of their data; going on from the \
     newest value of each key. Writes that are in no copy are lost. This needs all acceptors, each \
     with release 0.6.0 or later, and with free space for a safety copy to which you can go back \
-    (docs/run/node-disasters.md)";
+    (docs/gryadka/disasters.md)";
 const RESUMING_TORN: &str = "some stores may lack their last writes after a power cut or a kill; \
     taking the newest value of each key from all acceptors, which must stay up until that has finished";
 
@@ -271,7 +271,7 @@ fn awaited_copy(cluster: ClusterId, now: &Configuration, statuses: &Statuses) ->
     safety_copy::cause(&id, status, &call)?;
     Some(format!(
         "the repair of acceptor {id} waits until its safety copy is saved; if this persists, make \
-         room in its node's data directory, and see that node's log (docs/run/node-disasters.md)"
+         room in its node's data directory, and see that node's log (docs/gryadka/disasters.md)"
     ))
 }
 

@@ -123,7 +123,7 @@ impl Client {
         let line =
             format!("a Redis script{client} needs something that this server lacks: {error}");
         if self.server.api.script_warnings.is_due(&line) {
-            log::warn!("{line} (docs/reference/redis.md#scripts)");
+            log::warn!("{line} (docs/gryadka/redis-commands.md#scripts)");
         }
     }
 

@@ -31,7 +31,7 @@ use crate::redis::errors::REVOKED;
 
 const SLOW_CONNECTION: &str = "commands on a Redis connection wait for more than a second, because \
     they commit one after another; spread them over several connections \
-    (docs/use/redis-clients.md#order)";
+    (docs/gryadka/redis-clients.md#order)";
 const SLOW_AFTER: Duration = Duration::from_secs(1);
 
 impl Client {

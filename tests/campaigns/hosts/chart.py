@@ -46,7 +46,7 @@ class Life:
             assert images == [repository] * 3, images
 
     def upgrade(self) -> None:
-        upgrade, roll_back, finish = printed("kubernetes.md", "Upgrading")
+        upgrade, roll_back, finish = printed("kubernetes/install.md", "Upgrading")
         upgrade = f"{upgrade.strip()} --set image.repository=gryadka"
         self.roll_out("upgrade", upgrade, "gryadka")
         self.roll_out("roll back", roll_back.replace("gryadka 4", "gryadka 1"), "previous")
@@ -80,7 +80,7 @@ class Life:
             assert not any(map(admits_guest, addresses)), "a removed user still logs in"
 
     def scale(self) -> None:
-        (command,) = printed("kubernetes.md", "Scaling")
+        (command,) = printed("kubernetes/install.md", "Scaling")
         with self.writer.step("grow from 3 to 5"):
             self.release.run(command)
             self.release.test(5)
@@ -96,7 +96,7 @@ class Life:
     def replace_member(self, node: str) -> None:
         release, pod = self.release, self.release.member_on(node)
         release.wait_until_ready(2)
-        (steps,) = printed("disasters.md", "A lost volume on Kubernetes")
+        (steps,) = printed("etcd/disasters.md", "A lost volume on Kubernetes")
         release.run("timeout 5m bash -e", steps.replace("worker-3", node).replace("gryadka-0", pod))
         release.wait_until_ready(3)
         self.wait_for_dns()
@@ -145,7 +145,7 @@ class Life:
             saved = dict(writer.acknowledged)
             release.run("""kubectl create job first-backup --from=cronjob/gryadka-backup
                 kubectl wait job/first-backup --for=condition=Complete --timeout=3m && kubectl delete job first-backup""")
-        (steps,) = printed("kubernetes-backups.md", "Restoring a backup")
+        (steps,) = printed("kubernetes/backups.md", "Restoring a backup")
         *removal, installation = steps.splitlines()
         with writer.step("uninstall and restore", allowed_failures=None):
             release.run("\n".join(removal))
@@ -195,7 +195,7 @@ def make_cluster(lab: Lab) -> None:
 
 
 def drain(lab: Lab, lives: list[Life]) -> None:
-    command = printed("kubernetes.md", "Draining a node and enlarging a volume")[0].strip()
+    command = printed("kubernetes/install.md", "Draining a node and enlarging a volume")[0].strip()
     with lives[0].writer.step("drain a node", stopped_members=1), lives[1].writer.step("drain a node", stopped_members=1):
         lab.run(1, command.replace("worker-3", "node2"), seconds=300)
         side_by_side(lives, lambda it: it.release.wait_until_ready(2))

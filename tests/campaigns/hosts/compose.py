@@ -109,7 +109,7 @@ def inspect(lab: Lab, field: str, services: str = "") -> list[str]:
 
 
 def printed_commands() -> list[str]:
-    section = (ROOT / "docs/run/containers.md").read_text().split("\n## Compose\n")[1]
+    section = (ROOT / "docs/etcd/containers.md").read_text().split("\n## Compose\n")[1]
     return re.findall(r"```sh\n(.*?)```", section.split("\n## ")[0], re.DOTALL)
 
 

@@ -54,7 +54,7 @@ def start(lab: Lab, etcd: Path) -> None:
     for program in (etcd / "etcd", ours / "gryadka-etcd", ours / "gryadkactl"):
         shutil.copy(program, programs)
     shutil.copy(ROOT / "configs/gryadka-etcd.logrotate", lab.shared)
-    [certificates] = guides.blocks("etcd-three-hosts.md", "1")
+    [certificates] = guides.blocks("etcd/three-hosts.md", "1")
     lab.run(OPERATOR, certificates + "sh issue client; cp -r . /shared; chmod -R a+rX /shared")
     lab.run(OPERATOR, "ln -s /shared/bin/* /usr/bin")
     for host in MEMBERS:

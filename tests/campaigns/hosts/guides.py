@@ -10,7 +10,7 @@ from hosts.lab import ROOT, Lab
 
 MEMBERS = (1, 2, 3)
 OPERATOR = 4
-RAFT_SECTION = ("node-operations.md", "A Raft cluster")
+RAFT_SECTION = ("gryadka/operations.md", "A Raft cluster")
 # What a new shell of the operator needs, once each guide has been followed.
 ETCD_SHELL = "cd ~/cluster; . ./env\n"
 NODE_SHELL = """cd /etc/gryadka
@@ -20,7 +20,7 @@ export GRYADKA_CLUSTER=$PWD/cluster.json GRYADKA_CACERT=$PWD/certs/ca.pem GRYADK
 
 def blocks(page: str, heading: str, language: str = "sh") -> list[str]:
     """The code of the sections whose headings match, with the lab's addresses."""
-    text = (ROOT / "docs/run" / page).read_text().replace("10.0.0.", "10.77.0.")
+    text = (ROOT / "docs" / page).read_text().replace("10.0.0.", "10.77.0.")
     found = [
         code
         for section in text.split("\n## ")
@@ -63,17 +63,17 @@ def allow_ssh(lab: Lab) -> None:
 
 
 def start_nodes(lab: Lab, protocol: str, before: str = "") -> None:
-    """Follows three-hosts.md with the manual's cluster file for Raft or CASPaxos."""
-    section = RAFT_SECTION if protocol == "Raft" else ("three-hosts.md", "1")
+    """Follows gryadka/three-hosts.md with the manual's cluster file for Raft or CASPaxos."""
+    section = RAFT_SECTION if protocol == "Raft" else ("gryadka/three-hosts.md", "1")
     [text] = blocks(*section, "json")
     lab.run(OPERATOR, "mkdir -p /etc/gryadka; cat >/etc/gryadka/cluster.json", stdin=text)
-    follow(lab, "three-hosts.md", "[23]", before)
+    follow(lab, "gryadka/three-hosts.md", "[23]", before)
     if protocol == "Raft":
         follow(lab, *RAFT_SECTION, NODE_SHELL)
 
 
 def restore_from_archive(lab: Lab) -> None:
-    """Deletes the data of all members of gryadka-etcd, and restores it as backup.md says."""
+    """Deletes the data of all members of gryadka-etcd, and restores it as etcd/backup.md says."""
     lab.run(
         OPERATOR,
         ETCD_SHELL

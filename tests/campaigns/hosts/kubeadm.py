@@ -26,7 +26,7 @@ def run(lab: Lab) -> None:
             writer.stop()
         writer.check(writer.acknowledged)
         figure("kubeadm: acknowledged writes checked", len(writer.acknowledged))
-        (setting,) = printed("containers.md", "kubeadm", "yaml")
+        (setting,) = printed("etcd/containers.md", "kubeadm", "yaml")
         used = lab.run(1, "cat /etc/kubeadm.yaml").replace('"', "").replace("/shared/", "")
         assert setting in used, f"the manual's setting is not the one that has run: {setting}"
 

@@ -21,7 +21,7 @@ BUILDER = 9
 
 def printed(page: str, heading: str, language: str = "sh") -> list[str]:
     """The code blocks in a section of the manual."""
-    sections = re.split(r"^##+ ", (ROOT / "docs/run" / page).read_text(), flags=re.MULTILINE)
+    sections = re.split(r"^##+ ", (ROOT / "docs" / page).read_text(), flags=re.MULTILINE)
     (section,) = [it for it in sections if it.startswith(f"{heading}\n")]
     return re.findall(rf"^```{language}\n(.*?)^```", section, re.MULTILINE | re.DOTALL)
 

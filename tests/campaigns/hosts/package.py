@@ -9,7 +9,7 @@ from hosts import guides
 from hosts.guides import ETCD_SHELL, MEMBERS, NODE_SHELL, OPERATOR, follow
 from hosts.lab import Lab
 
-GUIDE = "etcd-three-hosts.md"
+GUIDE = "etcd/three-hosts.md"
 AS_APP = "export ETCDCTL_CERT=app.pem ETCDCTL_KEY=app.key\n"
 
 
@@ -159,7 +159,7 @@ def node_guide(lab: Lab, protocol: str) -> None:
     with writing(lab, protocol, NODE_SHELL, "gryadkactl put", "gryadkactl get"):
         # A certificate that expires this soon causes a warning.
         renew = NODE_SHELL + "gryadkactl certs cluster.json r1 --days 9\n"
-        follow(lab, "three-hosts.md", "3", renew)
+        follow(lab, "gryadka/three-hosts.md", "3", renew)
         lab.run(1, "journalctl --rotate --vacuum-time=1us; systemctl reload gryadka@r1")
         fail_in_turn(lab, NODE_SHELL, "gryadka@r{}", "/var/lib/gryadka")
     check_journal(lab, 1, "gryadka@r1", "listen", "certificate")
@@ -175,4 +175,4 @@ def run(lab: Lab) -> None:
     say(f"{GUIDE} works")
     node_guide(lab, "Raft")
     node_guide(lab, "CASPaxos")
-    say("three-hosts.md works")
+    say("gryadka/three-hosts.md works")

@@ -22,7 +22,7 @@ MISTAKES = {
     "a wrong data directory": f"""sed -i /SELF_REPAIR/s/true/false/ {SETTINGS}
         printf 'ETCD_%s\\n' DATA_DIR=/var/lib/gryadka-etcd/typo INITIAL_CLUSTER_TOKEN=old >>{SETTINGS}""",
 }
-# Step 3 of upgrade.md. It records each return of systemctl, which alone must hold the loop.
+# Step 3 of etcd/upgrade.md. It records each return of systemctl, which alone must hold the loop.
 LOOP = """for n in 1 2 3; do
   ssh root@10.77.0.$n 'bash -e /shared/mistake && systemctl restart gryadka-etcd'
   echo $n >>/shared/restarted

@@ -14,7 +14,7 @@ from hosts.etcd_cluster import AS_ROOT
 from hosts.guides import MEMBERS, OPERATOR, blocks
 from hosts.lab import Lab
 
-THERE, BACK = "from-etcd.md", "back-to-etcd.md"
+THERE, BACK = "etcd/from-etcd.md", "etcd/back-to-etcd.md"
 LOCKS = 3
 SERVES = "etcdctl --dial-timeout 60s put served yes"
 # `set -e` ignores a failure that is not the last of its list.

@@ -1,4 +1,4 @@
-"""Brings a deleted namespace back from an archive, as docs/run/undo.md describes."""
+"""Brings a deleted namespace back from an archive, as docs/etcd/undo.md describes."""
 
 import json
 import os

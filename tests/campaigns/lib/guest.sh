@@ -194,7 +194,7 @@ mkdir "$work/programs"
 cp -L "$bin/gryadka-etcd" "$work/programs"
 mke2fs -q -t ext4 -O ^has_journal -d "$work/programs" "$work/programs.img" 1G >/dev/null
 
-# The files that are laid over the guest's root. The unit is installed as docs/run/install.md says.
+# The files that are laid over the guest's root. The unit is installed as docs/install.md says.
 top=$work/top
 mkdir -p "$top"/{usr/bin,etc/default,etc/systemd/system}
 ln -s /opt/gryadka-etcd "$top/usr/bin/"

@@ -56,16 +56,16 @@ class Selection(unittest.TestCase):
             self.assertIn("the simulators", plan.omissions())
 
     def test_no_filter_narrows_the_tests_of_a_changed_server(self):
-        steps = self.plan("crates/cli/src/lib.rs", "docs/start/tutorial.md", "src/lib.rs").steps()
+        steps = self.plan("crates/cli/src/lib.rs", "docs/etcd/tutorial.md", "src/lib.rs").steps()
         self.assertEqual([it for it in steps if it.startswith("test gryadka ")], ["test gryadka *"])
 
     def test_a_page_selects_the_tests_that_read_it(self):
         always = {"guides::passwords::"}
         for page, filters in {
-            "docs/start/tutorial.md": {"it": always | {"guides::tutorial::"}},
-            "docs/start/raftexample.md": {"it": always | {"guides::raftkvd::"}},
+            "docs/etcd/tutorial.md": {"it": always | {"guides::tutorial::"}},
+            "docs/origins/raftexample.md": {"it": always | {"guides::raftkvd::"}},
             "docs/internals/architecture.md": {"it": always, "contract": {"layers::"}},
-            "docs/run/upgrade.md": {"it": always},
+            "docs/etcd/upgrade.md": {"it": always},
             "bin/README.md": {"it": always | {"deployment::deploy::"}},
         }.items():
             plan = self.plan(page)

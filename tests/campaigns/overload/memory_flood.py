@@ -119,7 +119,7 @@ def pour(flood: Flood, seconds: float, is_enough: Callable[[float], bool]) -> No
 
 
 def take_way_out(store: LimitedCluster, flood: Flood) -> None:
-    """Frees the memory as docs/run/disasters.md says."""
+    """Frees the memory as docs/etcd/disasters.md says."""
     numbers = list(range(1, flood.next_number))
     if flood.kind == "jobs":
         random.Random(1).shuffle(numbers)

@@ -1,10 +1,10 @@
-"""Runs `bin/campaign year`. docs/lab/year.md has the results, and what they do not show.
+"""Runs `bin/campaign year`. docs/lab/long-runs.md has the results, and what they do not show.
 
 The numbers below hold for the default options, which `bin/campaign year --help` lists.
 
 The installation
 ----------------
-The campaign types the commands of docs/run/etcd-three-hosts.md. Each member and the archive has a
+The campaign types the commands of docs/etcd/three-hosts.md. Each member and the archive has a
 host with 512 MiB of memory and a 1 GiB ext4 disk. The memory also holds systemd and the page cache.
 The disk is /var, so it also holds the audit log and the journal.
 
@@ -70,7 +70,7 @@ shortage of CPU, so keep the machine's other load even.
 
 Redis locks
 -----------
-This part follows docs/run/three-hosts.md for CASPaxos, with `collection.retain_ms` shortened to
+This part follows docs/gryadka/three-hosts.md for CASPaxos, with `collection.retain_ms` shortened to
 6 s. It has 13 weeks with the same restarts, outage and lost disk, and renews the certificates every
 60 s. It has no leak and no archive.
 

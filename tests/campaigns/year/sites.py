@@ -18,7 +18,7 @@ Faults = dict[str, list[str]]
 
 
 class EtcdSite:
-    """gryadka-etcd and its archive, as etcd-three-hosts.md sets them up."""
+    """gryadka-etcd and its archive, as etcd/three-hosts.md sets them up."""
 
     name, shell = "etcd", ETCD_SHELL
     weeks, daily, day_seconds = 52, 82_500, 6
@@ -34,11 +34,11 @@ class EtcdSite:
         for member in self.members:
             member.run(f"echo ETCD_CORRUPT_CHECK_TIME={scrub}s >>/etc/default/gryadka-etcd")
         archive.run(f"sed -i 's/--keep [0-9]*h/--keep {keep}s/' /etc/default/gryadka-archive")
-        follow(lab, "etcd-three-hosts.md", "[1-4]")
+        follow(lab, "etcd/three-hosts.md", "[1-4]")
         archive.run(ETCD_SHELL + "etcdctl del /app/color; cp /shared/issue.sh issue")
 
     def renew(self, before: str) -> str:
-        follow(self.lab, "etcd-three-hosts.md", "Renew", before)
+        follow(self.lab, "etcd/three-hosts.md", "Renew", before)
         return "~/cluster"
 
     def rotate_logs(self) -> None:
@@ -104,7 +104,7 @@ class EtcdSite:
 
 
 class LocksSite:
-    """CASPaxos for Redis's clients, as three-hosts.md sets it up."""
+    """CASPaxos for Redis's clients, as gryadka/three-hosts.md sets it up."""
 
     name, shell = "locks", NODE_SHELL
     weeks, daily, day_seconds = 13, 3_000, 2

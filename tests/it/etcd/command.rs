@@ -32,8 +32,8 @@ fn the_documented_commands_replace_etcd_and_bring_it_back() {
     }
     let rotation = include_str!("../../../configs/gryadka-etcd.logrotate");
     fs::write(dir.path().join("logrotate.d/gryadka-etcd"), rotation).unwrap();
-    let there = commands_of(include_str!("../../../docs/run/from-etcd.md"));
-    let back = commands_of(include_str!("../../../docs/run/back-to-etcd.md"));
+    let there = commands_of(include_str!("../../../docs/etcd/from-etcd.md"));
+    let back = commands_of(include_str!("../../../docs/etcd/back-to-etcd.md"));
     // The verification of the way back must fail while gryadka serves, although the data is equal.
     let verify = back.lines().last().unwrap();
     let early = format!("cp before.db leader.db\nif {verify}; then exit 1; fi");

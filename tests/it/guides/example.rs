@@ -1,4 +1,4 @@
-//! The example of docs/start/gryadka-example.md, with its own commands: a fourth acceptor
+//! The example of docs/origins/gryadka-example.md, with its own commands: a fourth acceptor
 //! joins while clients count, on embedded stores and on Redis servers.
 
 use std::fs;
@@ -14,7 +14,7 @@ use crate::support::{
 
 /// Every command of the document, in order.
 fn commands() -> Vec<String> {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/start/gryadka-example.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/origins/gryadka-example.md");
     let text = fs::read_to_string(path).unwrap();
     let mut commands = Vec::new();
     let mut is_command = false;

@@ -15,7 +15,7 @@ const SECRETS: [&str; 7] = [
 
 #[test]
 fn no_command_has_a_password_among_its_arguments() {
-    for folder in ["start", "run", "use"] {
+    for folder in ["", "etcd", "gryadka", "kubernetes", "origins", "reference"] {
         for page in fs::read_dir(format!("{}/docs/{folder}", env!("CARGO_MANIFEST_DIR"))).unwrap() {
             let path = page.unwrap().path();
             let Ok(text) = fs::read_to_string(&path) else { continue };

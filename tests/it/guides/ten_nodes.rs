@@ -1,5 +1,5 @@
 //! The scripts that start ten nodes, ask them, upset them and stop them, as
-//! docs/lab/chaos.md has them.
+//! docs/origins/perseus.md#fault-injection has them.
 
 use std::fs;
 use std::os::unix::fs::symlink;

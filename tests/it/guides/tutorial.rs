@@ -1,4 +1,4 @@
-//! docs/start/tutorial.md: its `console` blocks run in one shell, and print what the page shows.
+//! docs/etcd/tutorial.md: its `console` blocks run in one shell, and print what the page shows.
 
 use crate::support::hosts::run_on_own_host;
 
@@ -27,7 +27,7 @@ fn steps(page: &str) -> String {
 
 #[test]
 fn the_commands_print_what_the_page_shows() {
-    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/start/tutorial.md");
+    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/etcd/tutorial.md");
     let page = std::fs::read_to_string(page).unwrap();
     let output = run_on_own_host(&format!("{STEP}{}", steps(&page)));
     assert!(output.contains("2 keys written"), "{output}");

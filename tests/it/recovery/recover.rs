@@ -250,7 +250,7 @@ fn a_replica_serves_stale_reads_only_once_it_has_caught_up() {
     assert_eq!(urls.each_ref().map(|url| get_once(url).status), [503; 3]);
 }
 
-/// Nobody should make one (docs/run/backup.md), and somebody will.
+/// Nobody should make one (docs/etcd/backup.md), and somebody will.
 #[test]
 fn a_copy_of_the_data_of_a_running_node_is_whole_or_refused() {
     let mut cluster = Cluster::start(Protocol::Caspaxos, 1);

@@ -1,4 +1,4 @@
-//! The steps of docs/run/node-operations.md: a host is replaced, and later a backup is restored.
+//! The steps of docs/gryadka/operations.md: a host is replaced, and later a backup is restored.
 
 use std::collections::BTreeMap;
 use std::fs;

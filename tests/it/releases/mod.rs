@@ -1,4 +1,4 @@
-//! The promises of `docs/run/upgrade.md`: interfaces of 0.10.0, and the data of every release.
+//! The promises of `docs/etcd/upgrade.md`: interfaces of 0.10.0, and the data of every release.
 
 mod contract;
 mod former_errors;

@@ -64,7 +64,7 @@ pub enum RedisError {
 }
 
 const NEEDS_MIGRATION: &str = "it holds data of the first release (900dea8); stop all nodes and \
-    run `gryadka-migrate --cluster-id ID DEPLOYMENT.json` (docs/history/migrate.md)";
+    run `gryadka-migrate --cluster-id ID DEPLOYMENT.json` (docs/origins/migrate.md)";
 
 impl From<RedisError> for StoreError {
     fn from(error: RedisError) -> Self {

@@ -313,7 +313,7 @@ fn operator_decides(stale: &[AcceptorId], running: &AcceptorId) -> String {
          with newer data. Stop them all, and start them on their current data. If that is lost, stop \
          all nodes and run `gryadkactl recover` on the node of {running}. To continue with the copies \
          instead, which can bring deleted keys back, stop all nodes and acceptors and start them \
-         again (docs/run/node-disasters.md)"
+         again (docs/gryadka/disasters.md)"
     )
 }
 

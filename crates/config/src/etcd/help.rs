@@ -36,7 +36,7 @@ Each flag is also a variable (--data-dir is ETCD_DATA_DIR) and a key of
 --config-file, where TLS settings belong in client-transport-security and
 peer-transport-security. Any flag may have the prefix experimental-. Lists are
 separated by commas. If etcd lacks a flag, its variable may also begin with
-GRYADKA_. See docs/reference/gryadka-etcd.md.
+GRYADKA_. See docs/etcd/settings.md.
 ";
 
 const END: &str = "

@@ -49,7 +49,7 @@ pub(crate) const NO_ANSWER: &str = "no answer in time";
 /// How etcd's peer listener responds to a batch.
 const ETCD_NOT_FOUND: &str = "404 page not found";
 const IS_ETCD: &str = "it responds like a member of etcd, and gryadka cannot share a cluster with \
-                       etcd; replace all members together, as docs/run/from-etcd.md describes";
+                       etcd; replace all members together, as docs/etcd/from-etcd.md describes";
 
 /// A client for another node's peer listener. Clones share its connection pool, which is sized for
 /// one `Link`.

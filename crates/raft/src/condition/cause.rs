@@ -44,7 +44,7 @@ pub enum Cause {
         "it has bootstrapped a second cluster on an empty directory, although it is a member of \
          cluster {cluster}; nothing was deleted. To return to that cluster, move the data directory \
          away and start with self-repair on. To keep this data instead, recover it as after a lost \
-         quorum (docs/run/disasters.md)"
+         quorum (docs/etcd/disasters.md)"
     )]
     SecondCluster { cluster: ClusterId },
 }

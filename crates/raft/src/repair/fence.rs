@@ -41,11 +41,11 @@ const RETRY_AFTER: Duration = Duration::from_millis(200);
 /// How often a member that is catching up checks that some voter's log still reaches its floor.
 const FLOOR_INTERVAL: Duration = Duration::from_secs(1);
 const OWN_ENTRIES: &str = "it may hold writes that the most complete copy lacks; see \
-                           docs/run/disasters.md for how to choose between them";
+                           docs/etcd/disasters.md for how to choose between them";
 const ACCEPT_TORN_TAIL: &str = ". If that cannot be mended, restart this member with \
                                 --self-repair=false, which loses those writes even if they were \
                                 acknowledged. With the package, set ETCD_SELF_REPAIR=false instead \
-                                (docs/run/disasters.md#after-a-power-cut)";
+                                (docs/etcd/disasters.md#after-a-power-cut)";
 
 /// The side of the member that is being repaired.
 pub struct Fence {

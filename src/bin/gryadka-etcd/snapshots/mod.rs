@@ -178,7 +178,7 @@ pub fn restore(
             (None, Some(_)) => {
                 return Err(format!(
                     "etcd has run on {}, and no gryadka-etcd cluster has since; see the table of \
-                     failures in docs/run/back-to-etcd.md",
+                     failures in docs/etcd/back-to-etcd.md",
                     layout.data_dir.display()
                 ));
             }

@@ -46,7 +46,7 @@ func startOn(first string, to target) *redis.Client {
 		Password:         to.password,
 		SentinelUsername: to.user,
 		SentinelPassword: to.password,
-		// As docs/use/redis-clients.md advises, it has a socket timeout and resends no command.
+		// As docs/gryadka/redis-clients.md advises, it has a socket timeout and resends no command.
 		ReadTimeout:           deadline / 2,
 		MaxRetries:            -1,
 		DialerRetries:         1,

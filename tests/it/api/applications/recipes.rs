@@ -1,4 +1,4 @@
-//! The examples, and the commands in `docs/use/recipes.md`.
+//! The examples, and the commands in `docs/gryadka/recipes.md`.
 
 use std::process::Command;
 
@@ -31,7 +31,7 @@ fn the_examples_work_with_a_node_down(cluster: Cluster) {
 }
 
 fn the_documented_commands_succeed(cluster: Cluster) {
-    let blocks = include_str!("../../../../docs/use/recipes.md").split("```");
+    let blocks = include_str!("../../../../docs/gryadka/recipes.md").split("```");
     let scripts = blocks.filter_map(|block| block.strip_prefix("sh\n"));
     let script: String = scripts.filter(|script| script.starts_with("gryadkactl")).collect();
     let path = format!("{}:{}", program("").display(), std::env::var("PATH").unwrap());

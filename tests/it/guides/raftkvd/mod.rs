@@ -1,4 +1,4 @@
-//! raftexample's and raftkv's transcripts: the commands of docs/start/raftexample.md, run as
+//! raftexample's and raftkv's transcripts: the commands of docs/origins/raftexample.md, run as
 //! they stand there, but on an address of the test's own.
 
 mod members;
@@ -15,7 +15,7 @@ use crate::support::{
     wait_for_value, wait_until,
 };
 
-const GUIDE: &str = include_str!("../../../../docs/start/raftexample.md");
+const GUIDE: &str = include_str!("../../../../docs/origins/raftexample.md");
 const PROCFILE: &str = include_str!("../../../../Procfile");
 
 /// What an operator has: a checkout, and terminals in which members run.

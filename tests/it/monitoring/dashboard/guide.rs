@@ -1,4 +1,4 @@
-//! docs/run/etcd-three-hosts.md, from its certificates to an undo in a browser.
+//! docs/etcd/three-hosts.md, from its certificates to an undo in a browser.
 //!
 //! The commands run as printed, but a directory stands for each host's files, and the test starts the
 //! members instead of systemd. The package's campaign follows the guide with ssh and systemd.
@@ -11,7 +11,7 @@ use super::*;
 use crate::support::hosts::with_hosts;
 use crate::support::{directory, require_for_script, wait_for_end};
 
-const GUIDE: &str = include_str!("../../../../docs/run/etcd-three-hosts.md");
+const GUIDE: &str = include_str!("../../../../docs/etcd/three-hosts.md");
 const PACKAGED_SETTINGS: &str = include_str!("../../../../configs/gryadka-etcd.default");
 const SETTINGS_FILE: &str = "etc/default/gryadka-etcd";
 

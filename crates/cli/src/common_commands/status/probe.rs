@@ -142,7 +142,7 @@ fn troubles_of(status: &NodeStatus, is_ready: bool) -> Vec<String> {
     }
     let is_stuck = status.is_memory_full() && status.v3.is_some() && !is_ready;
     troubles.extend(is_stuck.then(|| {
-        "if it stays behind after a delete, see docs/run/disasters.md#a-member-no-longer-fits"
+        "if it stays behind after a delete, see docs/etcd/disasters.md#a-member-no-longer-fits"
             .into()
     }));
     troubles.extend(repair::trouble(&status.repair));
