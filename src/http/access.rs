@@ -205,7 +205,7 @@ mod tests {
         }
     }
 
-    /// Prints the full table of the access rules that docs/etcd/security.md summarizes.
+    /// Prints the full table of the access rules that docs/reference/security.md summarizes.
     #[test]
     fn each_route_wants_its_role() {
         const METHODS: [Method; 4] = [Method::GET, Method::PUT, Method::POST, Method::DELETE];

@@ -144,7 +144,7 @@ campaign_fairness() {
 #
 #   bin/campaign feature-costs [--rows 'lease-*' restart] [--rounds 3] [--scale 1] [--list]
 #
-# docs/lab/performance.md#the-cost-of-each-feature has the method, and tests/README.md the goals, which need an optimized build:
+# tests/README.md has the method and the goals, which need an optimized build:
 #
 #   bin/optimize && GRYADKA_BIN=target/optimized/bin bin/campaign feature-costs
 #
@@ -347,7 +347,7 @@ campaign_operator() {
 #
 # Each event hits a new cluster of three, with TLS, users and a steady Go client. gryadka must not need an
 # operator where etcd does not, nor fail requests for over a second longer. A row that misses only the
-# time gets --repeats more trials, and the medians decide. docs/lab/long-runs.md#ordinary-events has the method
+# time gets --repeats more trials, and the medians decide. tests/README.md has the method
 # and the exceptions. --logs keeps the logs of the members and the client, even if all rows hold.
 #
 # Takes about ten minutes. Needs Go 1.27, and root or sudo.

@@ -108,8 +108,7 @@ fn format_remedy(directory: &str, found: &str) -> String {
     }
     let parent = Path::new(directory).parent().filter(|path| !path.as_os_str().is_empty());
     format!(
-        "stop all nodes and run `gryadka-migrate --cluster-id ID {}` (docs/origins/migrate.md, \
-         docs/etcd/upgrade.md)",
+        "stop all nodes and run `gryadka-migrate --cluster-id ID {}` (docs/origins/migrate.md)",
         parent.unwrap_or(Path::new(".")).display()
     )
 }

@@ -26,7 +26,7 @@ const EXAMPLES: &str = "EXAMPLES:
     perseus experiment --dry-run
         prints the number of runs and the estimated duration
     perseus experiment --target consul.json --fault kill
-        tests another system, described in a file (docs/lab/failover.md)
+        tests another system, described in a file (tests/README.md)
 
 TARGETS: caspaxos, caspaxos-redis, raft, etcd2, etcd3, etcd2-fast,
          gryadka-etcd, zookeeper, FILE.json

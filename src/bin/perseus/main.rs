@@ -80,7 +80,7 @@ enum Arguments {
     ///
     /// Exit codes: 0 linearizable, 1 not linearizable, 2 invalid history, 3 undecided.
     Check {
-        /// A Jepsen history, as EDN or JSON lines (docs/lab/failover.md); - is standard input
+        /// A Jepsen history, as EDN or JSON lines (tests/README.md); - is standard input
         #[structopt(parse(from_os_str = input_path))]
         file: PathBuf,
     },

@@ -149,7 +149,7 @@ def any_cost(rule: Rule) -> Allowance:
     return Allowance(rule, seconds=math.inf, operator=True)
 
 
-# docs/lab/long-runs.md#ordinary-events lists the exceptions, with their reasons.
+# tests/README.md lists the exceptions, with their reasons.
 EVENTS = {
     "reboot": Event(reboot),
     "kill": Event(kill_during_large_writes, one_down=any_cost(Rule.LOST_WRITES)),

@@ -141,7 +141,7 @@ fn a_directory_of_the_former_store_is_refused() {
     for refused in [open(directory.path()).err()].into_iter().chain(read) {
         let message = refused.unwrap().to_string();
         assert!(
-            message.contains("format 4 or older") && message.contains("upgrade.md"),
+            message.contains("format 4 or older") && message.contains("migrate.md"),
             "{message}"
         );
     }

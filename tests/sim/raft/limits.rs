@@ -14,7 +14,7 @@ pub enum Limit {
     /// Copies have served without being detected, and their leader has overwritten the log of the
     /// right store (`docs/internals/repair.md`).
     UndetectedCopy,
-    /// A member with a torn tail needs a quorum of the others (`docs/etcd/troubleshooting.md#self-repair`).
+    /// A member with a torn tail needs a quorum of the others (`docs/internals/repair.md`).
     TornTail,
     /// The leader serves another majority, and no member of the quorum that is willing to lead is
     /// in contact with more voters (`docs/internals/raft.md`).

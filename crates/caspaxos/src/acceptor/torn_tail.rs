@@ -137,7 +137,7 @@ pub(crate) fn next_step(
 /// The operator's step that ends the wait for all acceptors.
 pub(crate) const WITHOUT_SELF_REPAIR: &str = "If that cannot be mended, restart the waiting nodes \
     with --self-repair=false, which loses those writes even if they were acknowledged \
-    (docs/etcd/disasters.md#after-a-power-cut)";
+    (docs/gryadka/disasters.md#after-a-power-cut)";
 
 /// Says why the `torn` acceptors do not serve, and how to continue without what they wait for.
 pub(crate) fn explain_wait(torn: &[AcceptorId], why: &str) -> String {

@@ -49,7 +49,7 @@ fn what_others_reach_is_not_open_by_accident() {
     let exposed = |name: &str, missing: &str| {
         format!(
             "listen.{name}: 0.0.0.0:9 is reachable from other machines without authentication; \
-             add {missing}, or set \"insecure\": true to allow that (docs/etcd/security.md)"
+             add {missing}, or set \"insecure\": true to allow that (docs/gryadka/three-hosts.md)"
         )
     };
     let tls = json!({ "cert": "c", "key": "k", "ca": "a" });

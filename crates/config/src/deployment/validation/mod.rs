@@ -137,7 +137,7 @@ impl Deployment {
             };
             let message = format!(
                 "{address} is reachable from other machines without authentication; add \
-                 {missing}, or set \"insecure\": true to allow that (docs/etcd/security.md)"
+                 {missing}, or set \"insecure\": true to allow that (docs/gryadka/three-hosts.md)"
             );
             return Err(Problem::at(path, message));
         }

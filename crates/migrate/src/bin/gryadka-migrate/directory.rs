@@ -68,7 +68,7 @@ fn replace_store(data_dir: &Path, cluster: &KnownCluster) -> Result<String> {
         // Do not convert again: that would bring the member back without its later writes.
         (false, true) => {
             return Err(
-                "the migrated store is missing; replace this member (docs/etcd/disasters.md)"
+                "the migrated store is missing; replace this member (docs/gryadka/disasters.md)"
                     .into(),
             );
         }

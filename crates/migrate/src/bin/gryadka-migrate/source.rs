@@ -97,7 +97,7 @@ fn check_discarded(journal: &Path, kept_bytes: u64) -> Result<()> {
     if rest.windows(BATCH_TRAILER.len()).any(|bytes| bytes == BATCH_TRAILER) {
         return Err(format!(
             "{journal} is corrupt at byte {kept_bytes}; migrate the other members, then replace \
-             this one (docs/etcd/disasters.md)"
+             this one (docs/gryadka/disasters.md)"
         )
         .into());
     }
