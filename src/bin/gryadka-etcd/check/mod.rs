@@ -138,7 +138,7 @@ impl Report {
             (load(&plan.client_tls, true), load(&plan.peer_tls, plan.peers_need_tls()));
         if client.is_some() {
             let line = "clients' certificates cannot be checked from here; \
-                        docs/etcd/settings.md lists the kinds that are rejected";
+                        docs/reference/security.md lists the kinds that are rejected";
             self.notes.push(line.into());
         }
         peer

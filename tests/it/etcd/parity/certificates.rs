@@ -15,7 +15,7 @@ const ISSUE: &str = include_str!("certificates/issue.sh");
 enum Verdict {
     Admitted,
     Rejected,
-    /// docs/etcd/settings.md names these. Some releases of etcd reject them too.
+    /// docs/reference/security.md names these. Some releases of etcd reject them too.
     OnlyEtcd,
 }
 use Verdict::{Admitted, OnlyEtcd, Rejected};
