@@ -128,7 +128,7 @@ impl Reporter {
 }
 
 /// Chooses the newest of the replica's `own` membership and the reported ones. `reports` include
-/// the replica's own, which must not be more recent than `own`.
+/// the replica's own, which must have been built before `own` was read.
 fn newest_membership(me: ReplicaId, own: KnownMembership, reports: &Reports) -> KnownMembership {
     // A membership that precedes the applied entry, and is newer than the one in the log, was
     // overwritten before it was committed. That holds only if all members share one history.
