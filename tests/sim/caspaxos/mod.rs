@@ -129,6 +129,11 @@ fn a_second_store_that_is_admitted_in_one_step_is_repaired_again() {
 }
 
 #[test]
+fn a_ticket_may_follow_the_removal_of_its_key_in_one_group() {
+    assert_eq!(run_quietly(311, Focus::Collections, Flaw::Nothing).1, Ok(()));
+}
+
+#[test]
 fn a_redis_renewal_passes_earlier_commands() {
     let passes = |seed| {
         let (seen, result) = run_quietly(seed, Focus::RedisConnections, Flaw::Nothing);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use acceptor_store::EmbeddedStore;
 use caspaxos::acceptor::Register;
-use caspaxos::{Fence, Membership};
+use caspaxos::{Fence, Incarnation, Membership};
 use kv::Key;
 use storage::{Disk, Space, decode};
 
@@ -46,10 +46,16 @@ impl Stored {
         }
         let kept = self.registers.iter().filter(|_| !is_wiped);
         kept.into_iter().try_for_each(|(key, old)| {
-            let is_removed = |new: Option<&Register>| {
-                old.is_dead()
-                    && new.is_none_or(|it| it.accepted.is_zero() && it.promise > old.promise)
+            // One group of calls may remove a register and then prepare its key again. That ballot
+            // is higher, unless it is a ticket for a turn, under which nothing is ever accepted.
+            let is_prepared_again = |new: &Register| {
+                let is_ticket = new.promise.incarnation == Incarnation(0);
+                let was_collectable = old.promise.counter <= now.fence.floor.counter;
+                new.accepted.is_zero()
+                    && (new.promise > old.promise || (is_ticket && was_collectable))
             };
+            let is_removed =
+                |new: Option<&Register>| old.is_dead() && new.is_none_or(is_prepared_again);
             let goes_back = match new.registers.get(key) {
                 Some(new) if new.promise >= old.promise && new.accepted >= old.accepted => {
                     new.accepted == old.accepted && new.value != old.value
