@@ -7,8 +7,8 @@
 //! only repeat each other's work.
 //!
 //! A *tombstone* is the register of a deleted key. A *watermark* is a lower bound on the ballots
-//! that acceptors serve, so a tombstone with a lower ballot is older than the watermark. A *sweep*
-//! removes the tombstones that are old enough.
+//! under which acceptors accept values, so a tombstone with a lower ballot is older than the
+//! watermark. A *sweep* removes the tombstones that are old enough.
 //!
 //! A tombstone is kept for at least the *retention* period (`retain_ms`). A *fence* is an
 //! acceptor's record of the lowest configuration and collection number (*age*) that it serves, and

@@ -5,7 +5,7 @@
 //! each removal. Here one age covers all tombstones that exist when it is raised:
 //!
 //! 1. A **watermark** is a new age, with a floor above the ballots in use. Once all acceptors have
-//!    raised it, none accepts or promises a ballot below that floor again. So a ballot below it
+//!    raised it, none accepts a value under a ballot below that floor again. So a ballot below it
 //!    also proves that a tombstone is older than the watermark.
 //! 2. A **sweep** reads a key from all acceptors. If each has either the same tombstone, below the
 //!    watermark, or no value, then no older value exists or can still arrive. Each acceptor then
