@@ -288,6 +288,10 @@ bugs! {
     ReleasesAfterUnknown,
     /// A command that might have been a renewal passes earlier writes, whatever it turns out to do.
     PassesWithAnyEffect,
+    /// A fencing token is read in the batch that acquires the lock, before that write has an index.
+    TokenIgnoresEarlierWrites,
+    /// A release and an acquisition with the same value in one batch are stored as a renewal.
+    ReacquisitionKeepsToken,
 
     // These bugs are in the storage engine. Its own simulated tests find them.
 

@@ -5,10 +5,10 @@
 //! One key's requests form a [`Batch`], which is evaluated in order on a copy of the value;
 //! [`commit()`] stores the result with one write. Read `session/mod.rs` first.
 //!
-//! Replies and errors are those of Redis 7.0. Only strings exist, and a command, script or
-//! transaction touches at most one key. Nothing here opens a socket. Only a session that is not
-//! given its clocks reads the system's, to convert an absolute deadline to a TTL or to limit a
-//! script.
+//! Replies and errors are those of Redis 7.0, or of 8.8 for the commands that are newer. Only
+//! strings exist, and a command, script or transaction touches at most one key. Nothing here opens
+//! a socket. Only a session that is not given its clocks reads the system's, to convert an absolute
+//! deadline to a TTL or to limit a script.
 //!
 //! `INCR` and `KEEPTTL` leave a key's running timers alone. If they wrote the remaining time as a
 //! new TTL, each write would add a small delay, and a busy key might never expire.

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use config::{Role, User};
 use kv::RequestError;
-use redis_commands::{Action, Protocol, Reply, Request, Scan, State, Task, WITHDRAWN};
+use redis_commands::{Action, Protocol, Reply, Request, Scan, Task, WITHDRAWN};
 use service::clients;
 
 use super::{Client, Next};
@@ -141,9 +141,7 @@ impl Client {
         let result = match (self.authorize(&mut request), request.key()) {
             (Ok(()), Some(key)) => {
                 let state = self.server.api.queues.registers.read(key.clone()).await;
-                state.map(|it| {
-                    self.session.watched(&State { value: it.value, index: it.index, ttl_ms: None })
-                })
+                state.map(|state| self.session.watched(&state))
             }
             (denied, _) => Ok(denied.expect_err("WATCH has a key")),
         };

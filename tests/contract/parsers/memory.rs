@@ -101,7 +101,7 @@ fn json_values(bytes: usize) -> Vec<String> {
 fn run_redis(input: &[u8], scripts: &Arc<ScriptCache>, lua: &mut Interpreter) -> Option<Reply> {
     let (mut parser, mut buffer) = (Parser::default(), BytesMut::from(input));
     let (mut session, mut last) = (Session::new(1, scripts.clone()), None);
-    let state = State { value: None, index: 1, ttl_ms: None };
+    let state = State { value: None, index: 1, ttl_ms: None, ..State::default() };
     while let Ok(Some(words)) = parser.parse(&mut buffer, true) {
         if let redis_commands::Task::Action(Action::Run(request)) = session.task(words, true) {
             last = Batch::new(vec![request]).evaluate(&state, lua).ok()?.replies.pop();

@@ -36,7 +36,7 @@ pub enum Flaw {
 
 impl Flaw {
     /// All of them.
-    pub const ALL: [Flaw; 50] = [
+    pub const ALL: [Flaw; 52] = [
         Flaw::Repairer(Bug::RepairsTwoAtOnce),
         Flaw::Repairer(Bug::DiscardsLastCopy),
         Flaw::VotesBeforeFetching,
@@ -85,6 +85,8 @@ impl Flaw {
         Flaw::Redis(Bug::ForgetsDeadlines),
         Flaw::Redis(Bug::ExtendsAnyLock),
         Flaw::Redis(Bug::GivesFirstTtlToAnyValue),
+        Flaw::Redis(Bug::TokenIgnoresEarlierWrites),
+        Flaw::Redis(Bug::ReacquisitionKeepsToken),
         Flaw::Proposer(Bug::TrustsOneClock),
         Flaw::Proposer(Bug::WithdrawalHidesAttempts),
     ];
@@ -130,7 +132,9 @@ impl Flaw {
                 Bug::HidesUnknownCommits
                 | Bug::ForgetsEvaluations
                 | Bug::IgnoresWatch
-                | Bug::ExtendsAnyLock,
+                | Bug::ExtendsAnyLock
+                | Bug::TokenIgnoresEarlierWrites
+                | Bug::ReacquisitionKeepsToken,
             ) => Focus::Coordination,
             Flaw::Redis(_) | Flaw::Proposer(Bug::TrustsOneClock) => Focus::RedisConnections,
             Flaw::Proposer(Bug::ChecksHoldOnReceipt | Bug::ChecksBatchOnReceipt) => Focus::Restores,

@@ -425,6 +425,16 @@ fn finds_an_extension_of_another_clients_redis_lock() {
 }
 
 #[test]
+fn finds_a_token_that_is_read_before_its_write() {
+    shows(Flaw::Redis(Bug::TokenIgnoresEarlierWrites), &["token has not risen"]);
+}
+
+#[test]
+fn finds_a_new_holder_that_keeps_the_old_token() {
+    shows(Flaw::Redis(Bug::ReacquisitionKeepsToken), &["token has not risen"]);
+}
+
+#[test]
 fn finds_a_release_that_overtakes_an_unknown_write() {
     shows(Flaw::Redis(Bug::ReleasesAfterUnknown), &["the write before it is unknown"]);
 }

@@ -65,6 +65,11 @@ impl Lease {
         self.index
     }
 
+    /// The index of the key's last change that was not a refresh.
+    pub fn written_index(&self) -> u64 {
+        self.written_index
+    }
+
     /// The identity of the countdown. Writes that leave the TTL running do not change it.
     pub(crate) fn countdown(&self) -> (u64, Ballot) {
         (self.index, self.ballot)

@@ -3,15 +3,23 @@
 //! `syntax.rs` parses a `Command`, and `Command::apply` runs it on a `Draft`, a working copy of the
 //! key that is committed later. The other methods classify a command before it runs, for
 //! permissions, flow control and ordering.
+//!
+//! `is_planted!` guards a deliberate bug that only tests can enable. It is false in production.
 
+pub(crate) mod condition;
+mod expiry;
 pub mod glob;
 pub(crate) mod handshake;
+mod increment;
 pub(crate) mod inspection;
 pub(crate) mod scan;
 pub(crate) mod syntax;
 
 use bytes::Bytes;
+use identity::is_planted;
 
+use self::condition::Condition;
+use self::increment::Increment;
 use crate::execution::draft::{Draft, Expiry};
 use crate::protocol::reply::Reply;
 
@@ -29,6 +37,9 @@ pub(crate) enum Command {
     /// Reads the key and sets its expiry. Redis reports an invalid TTL only if the key exists.
     GetEx(Result<Expiry, Reply>),
     Type,
+    Digest,
+    /// `GRYADKA.TOKEN`: the fencing token of a lock, if the key still has its holder's value.
+    Token(Bytes),
     /// `MGET`, with the number of times that its one key was named. `Exists` has the same count.
     MGet(usize),
     Exists(usize),
@@ -38,15 +49,17 @@ pub(crate) enum Command {
     },
     Set {
         value: Bytes,
-        /// Whether the key must exist (`XX`) or must not (`NX`).
-        if_exists: Option<bool>,
+        condition: Condition,
         expiry: Expiry,
         returns: SetReply,
     },
     GetDel,
     Del,
+    /// `DELEX` or `DELIFEQ`. Redis reports an invalid condition only if the key exists.
+    DelIf(Result<Condition, Reply>),
     /// `INCR`, `DECR`, `INCRBY` or `DECRBY`, with the signed step.
     Add(i64),
+    IncrEx(Increment),
     Expire {
         expiry: Expiry,
         /// Whether the key must have a TTL (`XX`) or must not (`NX`).
@@ -90,8 +103,12 @@ impl Command {
         let (read, write) = match self {
             Constant(_) => (false, false),
             Get | GetRange(..) | Type | MGet(_) | Exists(_) | Ttl { .. } => (true, false),
-            Set { returns: SetReply::Previous, .. } | GetDel | GetEx(_) | Add(_) => (true, true),
-            Set { .. } | Del | Expire { .. } | Persist => (false, true),
+            Digest | Token(_) => (true, false),
+            GetDel | GetEx(_) | DelIf(_) | Add(_) | IncrEx(_) => (true, true),
+            Set { condition, returns, .. } => {
+                (condition.reads_value() || *returns == SetReply::Previous, true)
+            }
+            Del | Expire { .. } | Persist => (false, true),
         };
         Access { read, write }
     }
@@ -101,7 +118,7 @@ impl Command {
         use Command::*;
         match self {
             Expire { expiry, .. } | GetEx(Ok(expiry)) | Set { expiry, .. } => expiry.has_passed(),
-            other => matches!(other, Del | GetDel),
+            other => matches!(other, Del | DelIf(_) | GetDel),
         }
     }
 
@@ -110,9 +127,9 @@ impl Command {
     /// counts, although it deletes the key, because it was meant as a TTL.
     pub(crate) fn may_set_ttl(&self) -> bool {
         let expiry = match self {
-            Command::Set { if_exists: Some(false), .. } => return false,
+            Command::Set { condition: Condition::Absent, .. } => return false,
             Command::Set { expiry, .. } | Command::Expire { expiry, .. } => expiry,
-            Command::GetEx(Ok(expiry)) => expiry,
+            Command::GetEx(Ok(expiry)) | Command::IncrEx(Increment { expiry, .. }) => expiry,
             _ => return false,
         };
         matches!(expiry, Expiry::After(1..) | Expiry::At { .. } | Expiry::Missed)
@@ -120,15 +137,22 @@ impl Command {
 
     /// Whether the command is meant to set the TTL of an existing key, which may have one already.
     /// Apart from scripts, only such a write is tried ahead of its connection's earlier commands,
-    /// in case it renews a lock. Unlike `may_set_ttl`, this excludes a `SET` without `XX`, an
-    /// `EXPIRE` with `NX`, and a deadline that has passed.
+    /// in case it renews a lock. Unlike `may_set_ttl`, this excludes a `SET` that may create its
+    /// key, an `EXPIRE` with `NX`, an increment, and a deadline that has passed.
     pub(crate) fn may_renew(&self) -> bool {
         let is_for_existing_key = match self {
-            Command::Set { if_exists, .. } => *if_exists == Some(true),
+            Command::Set { condition, .. } => condition.needs_key(),
+            Command::IncrEx(_) => false,
             Command::Expire { if_expiring, .. } => *if_expiring != Some(false),
             _ => true,
         };
         is_for_existing_key && self.may_set_ttl() && !self.is_deletion()
+    }
+
+    /// Whether the command is `SET` with `IFEQ` or `IFDEQ` and a TTL. It replaces a lock's renewal
+    /// script, so it is committed like one, with the priority of a renewal.
+    pub(crate) fn is_conditional_renewal(&self) -> bool {
+        matches!(self, Command::Set { condition: Condition::Equals(_), .. }) && self.may_renew()
     }
 
     pub(crate) fn returns_value(&self) -> bool {
@@ -146,9 +170,23 @@ impl Command {
     pub(crate) fn value_bytes(&self) -> usize {
         match self {
             Command::Set { value, .. } => value.len(),
-            Command::Add(_) => MAX_INTEGER_BYTES,
+            Command::Add(_) | Command::IncrEx(_) => MAX_INTEGER_BYTES,
             _ => 0,
         }
+    }
+
+    /// The error with which the command cancels its whole script or transaction, if it does.
+    ///
+    /// A fencing token is the index of a committed write. A draft's changes have no index yet, and
+    /// may come to share one with a later holder's.
+    pub(crate) fn abort_on(&self, draft: &Draft) -> Option<Reply> {
+        let is_early = matches!(self, Command::Token(_)) && draft.is_changed();
+        (is_early && !is_planted!(TokenIgnoresEarlierWrites)).then(|| {
+            Reply::error(
+                "ERR GRYADKA.TOKEN cannot follow a write in the same script or transaction, so \
+                 send it separately; nothing was changed",
+            )
+        })
     }
 
     pub fn apply(&self, draft: &mut Draft) -> Reply {
@@ -173,6 +211,8 @@ impl Command {
                 bulk(value)
             }
             Command::Type => Reply::Status(if exists { "string" } else { "none" }.into()),
+            Command::Digest => bulk(condition::digest(draft).map(Bytes::from)),
+            Command::Token(value) => token(value, draft),
             Command::MGet(times) => Reply::Array(vec![bulk(draft.value().cloned()); *times]),
             Command::Exists(times) => Reply::Integer(if exists { *times as i64 } else { 0 }),
             Command::Ttl { unit_ms } => Reply::Integer(match draft.ttl_ms() {
@@ -182,22 +222,31 @@ impl Command {
                 None if exists => -1,
                 None => -2,
             }),
-            Command::Set { value, if_exists, expiry, returns } => {
-                let is_done = if_exists.is_none_or(|wanted| wanted == exists);
-                let reply = match returns {
-                    SetReply::Status if is_done => Reply::OK,
-                    SetReply::Status => Reply::Null,
-                    SetReply::Count => count(is_done),
-                    SetReply::Previous => bulk(draft.value().cloned()),
-                };
-                if is_done && (exists || !expiry.has_passed()) {
-                    draft.replace(value.clone(), *expiry);
+            Command::Set { value, condition, expiry, returns } => match condition.holds(draft) {
+                Ok(is_done) => {
+                    let reply = match returns {
+                        SetReply::Status if is_done => Reply::OK,
+                        SetReply::Status => Reply::Null,
+                        SetReply::Count => count(is_done),
+                        SetReply::Previous => bulk(draft.value().cloned()),
+                    };
+                    if is_done && (exists || !expiry.has_passed()) {
+                        draft.replace(value.clone(), *expiry);
+                    }
+                    reply
                 }
-                reply
-            }
+                Err(error) => error,
+            },
             Command::GetDel => bulk(draft.delete()),
             Command::Del => count(draft.delete().is_some()),
+            Command::DelIf(_) if !exists => count(false),
+            Command::DelIf(Err(error)) => error.clone(),
+            Command::DelIf(Ok(condition)) => match condition.holds(draft) {
+                Ok(holds) => count(holds && draft.delete().is_some()),
+                Err(error) => error,
+            },
             Command::Add(step) => add(*step, draft),
+            Command::IncrEx(increment) => increment.apply(draft),
             Command::Expire { expiry, if_expiring } => {
                 let is_expiring = draft.ttl_ms().is_some();
                 let is_done = exists && if_expiring.is_none_or(|wanted| wanted == is_expiring);
@@ -228,8 +277,21 @@ fn range(value: Bytes, first: i64, last: i64) -> Bytes {
     value.slice(start as usize..=end as usize)
 }
 
+fn token(value: &Bytes, draft: &Draft) -> Reply {
+    if draft.value() != Some(value) {
+        return Reply::Null;
+    }
+    let too_large = |_| Reply::error("ERR the key's index is too large for an integer reply");
+    draft.written_index.try_into().map_or_else(too_large, Reply::Integer)
+}
+
+/// The value of a counter: 0 if the key is absent, and `None` if it is not an integer.
+fn counter_value(draft: &Draft) -> Option<i64> {
+    draft.value().map_or(Some(0), |value| parse_integer(value))
+}
+
 fn add(step: i64, draft: &mut Draft) -> Reply {
-    let Some(number) = draft.value().map_or(Some(0), |value| parse_integer(value)) else {
+    let Some(number) = counter_value(draft) else {
         return not_an_integer();
     };
     let Some(sum) = number.checked_add(step) else {

@@ -1,23 +1,21 @@
 //! Parses the commands that connections, transactions and scripts have in common. A *word* is a
 //! command's name or one argument. `identify` checks the name and the number of words, and `parse`
 //! builds the `Command`.
-//!
-//! The last part parses expiries. `Unit` says whether a number is in seconds or milliseconds, and
-//! whether it is a TTL or a Unix time (a *deadline*).
 
 use bytes::Bytes;
 use kv::MAX_VALUE_BYTES;
 
+use crate::command::condition::{Condition, Expected};
+use crate::command::expiry::{Unit, expiry, positive_expiry};
+use crate::command::increment::Increment;
 use crate::command::{Command, SetReply, not_an_integer, parse_integer};
 use crate::execution::draft::Expiry;
 use crate::key::DATABASES;
-use crate::limits::MAX_TTL_MS;
 use crate::protocol::reply::{Reply, quoted};
 
 const ANY: usize = usize::MAX;
-/// A deadline that passed less than this long ago may have been in the future when the client sent
-/// it. An older deadline is taken as an intended deletion.
-const MAX_LATENESS_MS: i64 = 86_400_000;
+/// The name of the command that returns a lock's fencing token.
+pub(crate) const TOKEN: &str = "gryadka.token";
 
 /// Each command's name, and its minimum and maximum number of words.
 const COMMANDS: &[(&str, usize, usize)] = &[
@@ -31,11 +29,15 @@ const COMMANDS: &[(&str, usize, usize)] = &[
     ("pttl", 2, 2),
     ("exists", 2, ANY),
     ("incrby", 3, 3),
+    (TOKEN, 3, 3),
+    ("delex", 2, ANY),
     ("auth", 2, 3),
     ("client", 2, ANY),
     ("dbsize", 1, 1),
     ("decr", 2, 2),
     ("decrby", 3, 3),
+    ("delifeq", 3, 3),
+    ("digest", 2, 2),
     ("discard", 1, 1),
     ("echo", 2, 2),
     ("exec", 1, 1),
@@ -46,6 +48,7 @@ const COMMANDS: &[(&str, usize, usize)] = &[
     ("getrange", 4, 4),
     ("getset", 3, 3),
     ("hello", 1, ANY),
+    ("increx", 2, ANY),
     ("info", 1, ANY),
     ("mget", 2, ANY),
     ("mset", 3, ANY),
@@ -179,21 +182,34 @@ pub(crate) fn parse<'a>(
         ("get", _) => Command::Get,
         ("getrange", [_, first, last]) => Command::GetRange(integer(first)?, integer(last)?),
         ("getex", [_, options @ ..]) => get_with_expiry(options, now)?,
-        ("getset", [_, value]) => set(value, None, Expiry::Never, SetReply::Previous)?,
+        ("getset", [_, value]) => set(value, Condition::Always, Expiry::Never, SetReply::Previous)?,
         ("type", _) => Command::Type,
-        ("mset", pairs) => set_pairs(name, pairs, None, SetReply::Status)?,
-        ("msetnx", pairs) => set_pairs(name, pairs, Some(false), SetReply::Count)?,
+        ("mset", pairs) => set_pairs(name, pairs, Condition::Always, SetReply::Status)?,
+        ("msetnx", pairs) => set_pairs(name, pairs, Condition::Absent, SetReply::Count)?,
         ("getdel", _) => Command::GetDel,
         ("mget", keys) => single_key(keys).map(|_| Command::MGet(keys.len()))?,
         ("exists", keys) => single_key(keys).map(|_| Command::Exists(keys.len()))?,
         ("del" | "unlink", keys) => single_key(keys).map(|_| Command::Del)?,
+        ("delex", [_]) => Command::Del,
+        ("delex", [_, keyword, operand]) => {
+            let invalid = || Reply::error("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE");
+            Command::DelIf(Condition::on_value(keyword, operand).ok_or_else(invalid))
+        }
+        ("delex", _) => return Err(Rejection::Argument(Rejection::Arity(name).into_reply())),
+        ("delifeq", [_, value]) => {
+            Command::DelIf(Ok(Condition::Equals(Expected::Value(value.clone()))))
+        }
+        ("digest", _) => Command::Digest,
+        (TOKEN, [_, value]) => Command::Token(value.clone()),
         ("set", [_, value, options @ ..]) => set_with_options(value, options, now)?,
-        ("setnx", [_, value]) => set(value, Some(false), Expiry::Never, SetReply::Count)?,
+        ("setnx", [_, value]) => set(value, Condition::Absent, Expiry::Never, SetReply::Count)?,
         ("setex", [_, ttl, value]) => {
-            set(value, None, positive_expiry(name, ttl, Unit::SECONDS)?, SetReply::Status)?
+            let expiry = positive_expiry(name, ttl, Unit::SECONDS)?;
+            set(value, Condition::Always, expiry, SetReply::Status)?
         }
         ("psetex", [_, ttl, value]) => {
-            set(value, None, positive_expiry(name, ttl, Unit::MILLIS)?, SetReply::Status)?
+            let expiry = positive_expiry(name, ttl, Unit::MILLIS)?;
+            set(value, Condition::Always, expiry, SetReply::Status)?
         }
         ("incr", _) => Command::Add(1),
         ("decr", _) => Command::Add(-1),
@@ -202,6 +218,7 @@ pub(crate) fn parse<'a>(
             Some(step) => Command::Add(step),
             None => return Err(Rejection::argument("ERR decrement would overflow")),
         },
+        ("increx", [_, options @ ..]) => Command::IncrEx(Increment::parse(options, now)?),
         ("ttl", _) => Command::Ttl { unit_ms: 1000 },
         ("pttl", _) => Command::Ttl { unit_ms: 1 },
         ("persist", _) => Command::Persist,
@@ -234,10 +251,9 @@ pub(crate) fn integer(word: &[u8]) -> Result<i64, Rejection> {
     parse_integer(word).ok_or_else(|| Rejection::Argument(not_an_integer()))
 }
 
-/// Builds a `SET`. With `if_exists`, the key must exist (`XX`, true) or must not (`NX`, false).
 fn set(
     value: &Bytes,
-    if_exists: Option<bool>,
+    condition: Condition,
     expiry: Expiry,
     returns: SetReply,
 ) -> Result<Command, Rejection> {
@@ -245,14 +261,14 @@ fn set(
         let text = format!("ERR the value is larger than {MAX_VALUE_BYTES} bytes");
         return Err(Rejection::unsupported(text));
     }
-    Ok(Command::Set { value: value.clone(), if_exists, expiry, returns })
+    Ok(Command::Set { value: value.clone(), condition, expiry, returns })
 }
 
 /// Parses `MSET` or `MSETNX`. All pairs must name the same key, and the last value wins.
 fn set_pairs(
     name: &'static str,
     pairs: &[Bytes],
-    if_exists: Option<bool>,
+    condition: Condition,
     returns: SetReply,
 ) -> Result<Command, Rejection> {
     if !pairs.len().is_multiple_of(2) {
@@ -261,7 +277,7 @@ fn set_pairs(
     if pairs.iter().step_by(2).any(|key| *key != pairs[0]) {
         return Err(Rejection::SecondKey);
     }
-    set(&pairs[pairs.len() - 1], if_exists, Expiry::Never, returns)
+    set(&pairs[pairs.len() - 1], condition, Expiry::Never, returns)
 }
 
 fn get_with_expiry(options: &[Bytes], now: Time) -> Result<Command, Rejection> {
@@ -280,17 +296,17 @@ pub(crate) fn syntax_error() -> Rejection {
     Rejection::argument("ERR syntax error")
 }
 
-/// Parses the options of `SET`. An option may repeat, but `NX` excludes `XX`, and `KEEPTTL`, `EX`,
-/// `PX`, `EXAT` and `PXAT` exclude one another.
+/// Parses the options of `SET`. The conditions exclude one another, and so do `KEEPTTL`, `EX`, `PX`,
+/// `EXAT` and `PXAT`. Any option may repeat, except for a condition on the value.
 fn set_with_options(value: &Bytes, options: &[Bytes], now: Time) -> Result<Command, Rejection> {
-    let (mut if_exists, mut returns) = (None, SetReply::Status);
+    let (mut condition, mut returns) = (Condition::Always, SetReply::Status);
     let (mut keeps_ttl, mut ttl) = (false, None::<(&Bytes, Unit)>);
     let mut options = options.iter();
     while let Some(option) = options.next() {
-        if is(option, "nx") && if_exists != Some(true) {
-            if_exists = Some(false);
-        } else if is(option, "xx") && if_exists != Some(false) {
-            if_exists = Some(true);
+        if is(option, "nx") && matches!(condition, Condition::Always | Condition::Absent) {
+            condition = Condition::Absent;
+        } else if is(option, "xx") && matches!(condition, Condition::Always | Condition::Present) {
+            condition = Condition::Present;
         } else if is(option, "get") {
             returns = SetReply::Previous;
         } else if is(option, "keepttl") && ttl.is_none() {
@@ -300,6 +316,9 @@ fn set_with_options(value: &Bytes, options: &[Bytes], now: Time) -> Result<Comma
                 return Err(syntax_error());
             }
             ttl = Some((options.next().ok_or_else(syntax_error)?, unit));
+        } else if condition == Condition::Always {
+            let on_value = options.next().and_then(|operand| Condition::on_value(option, operand));
+            condition = on_value.ok_or_else(syntax_error)?;
         } else {
             return Err(syntax_error());
         }
@@ -309,7 +328,7 @@ fn set_with_options(value: &Bytes, options: &[Bytes], now: Time) -> Result<Comma
         None if keeps_ttl => Expiry::Keep,
         None => Expiry::Never,
     };
-    set(value, if_exists, expiry, returns)
+    set(value, condition, expiry, returns)
 }
 
 fn expire(name: &str, ttl: &[u8], unit: Unit, options: &[Bytes]) -> Result<Command, Rejection> {
@@ -329,61 +348,4 @@ fn expire(name: &str, ttl: &[u8], unit: Unit, options: &[Bytes]) -> Result<Comma
     }
     let if_expiring = (!options.is_empty()).then(|| has("xx"));
     Ok(Command::Expire { expiry: expiry(name, ttl, unit)?, if_expiring })
-}
-
-/// The unit of a command's expiry argument, and whether it is absolute.
-#[derive(Clone, Copy, PartialEq)]
-struct Unit {
-    ms: i64,
-    /// The current time, if the argument is a Unix time instead of a TTL.
-    now: Option<Time>,
-}
-
-impl Unit {
-    const SECONDS: Unit = Unit { ms: 1000, now: None };
-    const MILLIS: Unit = Unit { ms: 1, now: None };
-
-    fn absolute(self, now: Time) -> Unit {
-        Unit { now: Some(now), ..self }
-    }
-
-    fn of_option(option: &[u8], now: Time) -> Option<Unit> {
-        let (seconds, millis) = (Unit::SECONDS, Unit::MILLIS);
-        let units = [
-            ("ex", seconds),
-            ("px", millis),
-            ("exat", seconds.absolute(now)),
-            ("pxat", millis.absolute(now)),
-        ];
-        units.into_iter().find(|(name, _)| is(option, name)).map(|(_, unit)| unit)
-    }
-}
-
-/// Parses an expiry for the commands that reject a time of zero or less, such as `SETEX`.
-fn positive_expiry(name: &str, time: &[u8], unit: Unit) -> Result<Expiry, Rejection> {
-    match expiry(name, time, unit)? {
-        Expiry::PAST if integer(time)? <= 0 => Err(invalid_ttl(name)),
-        expiry => Ok(expiry),
-    }
-}
-
-/// Parses an expiry. `Missed` is a deadline that has only recently passed (see `MAX_LATENESS_MS`).
-/// Like `PAST` it deletes the key. But if the key has no TTL, the pipeline's rules treat it as
-/// setting the first TTL, and not as a deletion.
-fn expiry(name: &str, time: &[u8], unit: Unit) -> Result<Expiry, Rejection> {
-    let ms = integer(time)?.checked_mul(unit.ms).ok_or_else(|| invalid_ttl(name))?;
-    let left_ms = unit.now.map_or(ms, |now| ms.saturating_sub(now.unix_ms).min(MAX_TTL_MS));
-    match left_ms {
-        ..=0 if unit.now.is_some() && ms > 0 && left_ms > -MAX_LATENESS_MS => Ok(Expiry::Missed),
-        ..=0 => Ok(Expiry::PAST),
-        _ if left_ms > MAX_TTL_MS => Err(invalid_ttl(name)),
-        _ if unit.now.is_some_and(|now| now.keeps_deadlines) => {
-            Ok(Expiry::At { unix_ms: ms as u64, left_ms: left_ms as u64 })
-        }
-        _ => Ok(Expiry::After(left_ms as u64)),
-    }
-}
-
-fn invalid_ttl(name: &str) -> Rejection {
-    Rejection::argument(format!("ERR invalid expire time in '{name}' command"))
 }

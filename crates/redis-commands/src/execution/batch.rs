@@ -87,7 +87,8 @@ impl Batch {
 
     /// Whether evaluating the batch needs the time that the key has left, not only the TTL as set.
     pub(crate) fn needs_remaining_ttl(&self) -> bool {
-        self.requests().iter().any(|request| request.has_script() || request.is_attempt)
+        let needs = |it: &Request| it.has_script() || it.is_attempt || it.has_conditional_renewal();
+        self.requests().iter().any(needs)
     }
 
     /// The size of the largest new value that its commands may store.
@@ -270,6 +271,9 @@ impl Batch {
             if position > 0 && lua.as_ref().is_some_and(|lua| Some(lua.now()) > end) {
                 break;
             }
+            if draft.is_changed() && request.reads_token() {
+                break;
+            }
             let mut changed = draft.clone();
             changed.writer = request.sender.as_ref().map(|sender| sender.origin);
             let mut first_ttl = None;
@@ -334,6 +338,6 @@ impl Batch {
 /// Whether two states are the same, apart from the remaining TTL. The values are compared too,
 /// because values that were never chosen can share an index.
 fn is_same(one: &State, other: &State) -> bool {
-    (one.index, &one.value, one.ttl_ms.is_some())
-        == (other.index, &other.value, other.ttl_ms.is_some())
+    (one.index, one.written_index, &one.value, one.ttl_ms.is_some())
+        == (other.index, other.written_index, &other.value, other.ttl_ms.is_some())
 }

@@ -11,7 +11,8 @@
 //!
 //! A *renewal* only lengthens a TTL, and may be tried ahead of its connection's earlier commands. A
 //! batch with such a request commits like one with scripts. A change function sees only the TTL as
-//! it was set, and could not tell whether a new one is longer.
+//! it was set, and could not tell whether a new one is longer. A batch with `SET IFEQ` and a TTL
+//! does too, because that command replaces a renewal script.
 
 use kv::RequestError;
 

@@ -4,20 +4,26 @@
 //! it into one `Write`. Keys often serve as locks, so `Draft::effect_of` classifies each request's
 //! change as an `Effect`. The connection's rules (`pipeline/rules.rs`) use that to cancel a late
 //! request, which could release another client's lock.
+//!
+//! `is_planted!` guards a deliberate bug that only tests can enable. It is false in production.
 
 use std::time::Duration;
 
 use bytes::Bytes;
+use identity::is_planted;
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::execution::origin::Origin;
 
-/// The stored state of a key: its value, its modified index and its TTL.
+/// The stored state of a key: its value, its indices and its TTL.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct State {
     /// The key's value, or `None` if the key is absent.
     pub value: Option<Bytes>,
     /// The modified index, which changes with every write. No two values of the key share one.
     pub index: u64,
+    /// The index of the latest write that was not a [`Write::Renew`]: a lock's fencing token.
+    pub written_index: u64,
     /// The time that the key has left, if it expires.
     pub ttl_ms: Option<u64>,
 }
@@ -144,6 +150,12 @@ impl Effect {
 #[derive(Clone, Default)]
 pub(crate) struct Draft {
     value: Option<Bytes>,
+    /// The hash of `value`, once it is known. A batch may ask for it thousands of times.
+    hash: Option<u64>,
+    /// The stored value's fencing token. It is stale once the draft has changed.
+    pub written_index: u64,
+    /// Whether the value has ever differed from the stored one.
+    is_rewritten: bool,
     expiry: Expiry,
     /// The remaining TTL that [`Expiry::Keep`] preserves.
     kept_ms: Option<u64>,
@@ -170,11 +182,23 @@ impl Draft {
         let kept_ms = state.ttl_ms.filter(|_| state.value.is_some());
         let expiry = if kept_ms.is_some() { Expiry::Keep } else { Expiry::Never };
         let (value, version) = (state.value.clone(), Some(state.version()));
-        Draft { value, expiry, kept_ms, version, ..Draft::default() }
+        let written_index = state.written_index;
+        Draft { value, written_index, expiry, kept_ms, version, ..Draft::default() }
     }
 
     pub fn value(&self) -> Option<&Bytes> {
         self.value.as_ref()
+    }
+
+    /// The XXH3 hash of the value, or `None` if the key is absent.
+    pub(crate) fn hash(&mut self) -> Option<u64> {
+        let value = self.value.as_ref()?;
+        Some(*self.hash.get_or_insert_with(|| xxh3_64(value)))
+    }
+
+    /// Whether the draft has changes to commit.
+    pub(crate) fn is_changed(&self) -> bool {
+        self.version.is_none()
     }
 
     /// Whether nothing has changed the key since it had this version.
@@ -199,9 +223,15 @@ impl Draft {
         }
     }
 
+    fn set_value(&mut self, value: Option<Bytes>) {
+        if self.value != value {
+            (self.value, self.hash, self.is_rewritten) = (value, None, true);
+        }
+    }
+
     /// Stores the result of an increment. The key keeps its TTL.
     pub(crate) fn set_count(&mut self, count: i64) {
-        self.value = Some(count.to_string().into());
+        self.set_value(Some(count.to_string().into()));
         self.origin = self.origin.or(self.writer).map(|it| Origin { is_counter: true, ..it });
         self.set_expiry(Expiry::Keep);
     }
@@ -209,7 +239,7 @@ impl Draft {
     pub(crate) fn replace(&mut self, value: Bytes, expiry: Expiry) {
         self.replacements += u64::from(self.value.as_ref() != Some(&value));
         self.origin = self.writer;
-        self.value = Some(value);
+        self.set_value(Some(value));
         self.set_expiry(expiry);
     }
 
@@ -229,7 +259,8 @@ impl Draft {
 
     /// Deletes the key, and returns its value. Changes nothing if the key is absent.
     pub(crate) fn delete(&mut self) -> Option<Bytes> {
-        let value = self.value.take()?;
+        let value = self.value.clone()?;
+        self.set_value(None);
         self.deletions += 1;
         self.has_expired = false;
         self.set_expiry(Expiry::Never);
@@ -274,10 +305,13 @@ impl Draft {
 
     /// Returns the write that stores the draft's changes to `before`, or `None` if there are none.
     pub(crate) fn into_write(self, before: &State) -> Option<Write> {
+        // A lock that was released and acquired again needs a new token, even with the same value.
+        let is_same_holder = self.value == before.value
+            && (!self.is_rewritten || is_planted!(ReacquisitionKeepsToken));
         match (self.value, self.expiry.lifetime()) {
             _ if self.version.is_some() => None,
             (None, _) => Some(Write::Delete),
-            (value, Lifetime::Millis(ms)) if value == before.value => Some(Write::Renew(ms)),
+            (_, Lifetime::Millis(ms)) if is_same_holder => Some(Write::Renew(ms)),
             (Some(value), lifetime) => Some(Write::Set(value, lifetime)),
         }
     }

@@ -14,6 +14,7 @@ use bytes::Bytes;
 use identity::is_planted;
 use kv::Key;
 
+use crate::command::condition::Condition;
 use crate::command::syntax::Time;
 use crate::command::{Access, Command, SetReply};
 use crate::execution::draft::{Effect, Version};
@@ -67,11 +68,11 @@ pub enum Verdict {
 }
 
 #[derive(Clone)]
-struct Condition(Arc<dyn Fn(Effect) -> Verdict + Send + Sync>);
+struct Decider(Arc<dyn Fn(Effect) -> Verdict + Send + Sync>);
 
-impl fmt::Debug for Condition {
+impl fmt::Debug for Decider {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Condition")
+        f.write_str("Decider")
     }
 }
 
@@ -85,7 +86,7 @@ pub struct Request {
     pub(crate) rights: Access,
     /// The key's version at `WATCH`. The request runs only if the key still has this version.
     pub(crate) watched: Option<Version>,
-    condition: Option<Condition>,
+    decider: Option<Decider>,
     /// Whether the request is tried ahead of its turn, in case it is a renewal.
     pub(crate) is_attempt: bool,
     /// The connection and the time of sending. Set only for a write that a pipeline has started.
@@ -116,7 +117,7 @@ impl Request {
             size_bytes: 0,
             rights: Access::ALL,
             watched: None,
-            condition: None,
+            decider: None,
             is_attempt: false,
             sender: None,
             observer: None,
@@ -127,8 +128,8 @@ impl Request {
 
     /// Sets a callback that sees the request's effect in each evaluation, and decides whether it
     /// runs. If it cancels a group, it may be called again for the part that sets the first TTL.
-    pub fn decide_with(&mut self, condition: impl Fn(Effect) -> Verdict + Send + Sync + 'static) {
-        self.condition = Some(Condition(Arc::new(condition)));
+    pub fn decide_with(&mut self, decide: impl Fn(Effect) -> Verdict + Send + Sync + 'static) {
+        self.decider = Some(Decider(Arc::new(decide)));
     }
 
     /// Returns an observer that receives the request's effect on its key.
@@ -148,12 +149,12 @@ impl Request {
     }
 
     pub(crate) fn verdict(&self, effect: Effect) -> Verdict {
-        self.condition.as_ref().map_or(Verdict::Run, |condition| condition.0(effect))
+        self.decider.as_ref().map_or(Verdict::Run, |decider| decider.0(effect))
     }
 
     /// Makes the next request on the same key a part of this one, so that both or neither commit.
     /// Each keeps its own reply and errors, and the group's reply is an array of those. Returns
-    /// `next` if it has another key or does not fit.
+    /// `next` if it has another key, does not fit, or needs this one to be committed first.
     pub fn join(&mut self, next: Request) -> Option<Request> {
         if !self.can_join(&next) {
             return Some(next);
@@ -165,6 +166,9 @@ impl Request {
 
     pub(crate) fn can_join(&self, next: &Request) -> bool {
         if self.key.is_none() || self.key != next.key {
+            return false;
+        }
+        if next.reads_token() && !self.is_read_only() {
             return false;
         }
         let scripts = || self.members().filter(|member| member.runs_lua()).count();
@@ -197,9 +201,13 @@ impl Request {
     /// increment, as counters are small, and for a plain `SET`, which is charged for its new value.
     pub(crate) fn moves_stored_value(&self) -> bool {
         let Some(Step::Command(first)) = self.steps.first() else { return self.key.is_some() };
-        let is_plain_set =
-            matches!(first, Command::Set { if_exists: None, returns: SetReply::Status, .. });
-        self.key.is_some() && !is_plain_set && !matches!(first, Command::Add(_))
+        let is_plain_set = matches!(
+            first,
+            Command::Set { condition: Condition::Always, returns: SetReply::Status, .. }
+        );
+        self.key.is_some()
+            && !is_plain_set
+            && !matches!(first, Command::Add(_) | Command::IncrEx(_))
     }
 
     pub(crate) fn is_group(&self) -> bool {
@@ -216,6 +224,21 @@ impl Request {
 
     pub(crate) fn reads_ttl(&self) -> bool {
         self.all_steps().any(|step| matches!(step, Step::Command(Command::Ttl { .. })))
+    }
+
+    pub(crate) fn has_conditional_renewal(&self) -> bool {
+        self.all_steps()
+            .any(|step| matches!(step, Step::Command(it) if it.is_conditional_renewal()))
+    }
+
+    /// Whether the request may ask for a fencing token, which only a committed value has.
+    pub(crate) fn reads_token(&self) -> bool {
+        let reads = |step: &Step| match step {
+            Step::Command(command) => matches!(command, Command::Token(_)),
+            Step::Eval(eval) => eval.script.names_token,
+            Step::Load(_) => false,
+        };
+        self.all_steps().any(reads) && !is_planted!(TokenIgnoresEarlierWrites)
     }
 
     /// Whether the last write deletes the key. False for a script, whose effect is not known yet.

@@ -110,7 +110,10 @@ fn run(
     let (mut changed, mut reply_bytes) = (draft.clone(), 0);
     let mut replies = request.steps.iter().map(|step| {
         let reply = match (step, &mut lua) {
-            (Step::Command(command), _) => command.apply(&mut changed),
+            (Step::Command(command), _) => match command.abort_on(&changed) {
+                Some(error) => return Err(Abort::Refused(error)),
+                None => command.apply(&mut changed),
+            },
             (Step::Eval(eval), Some(lua)) => lua.eval(eval, request.rights, &mut changed)?,
             (Step::Load(script), Some(lua)) => lua.load(script)?,
             (_, None) => unreachable!("scripts are evaluated with an interpreter"),

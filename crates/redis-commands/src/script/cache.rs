@@ -6,6 +6,7 @@ use std::sync::{Mutex, MutexGuard};
 use bytes::Bytes;
 use sha1::{Digest as _, Sha1};
 
+use crate::command::syntax::{TOKEN, is};
 use crate::limits::{MAX_CACHED_SCRIPT_BYTES, MAX_CACHED_SCRIPTS};
 
 pub(crate) type Digest = [u8; 20];
@@ -16,6 +17,9 @@ pub(crate) struct Script {
     pub source: Bytes,
     /// Whether the script must be cached once it is known to compile.
     pub is_new: bool,
+    /// Whether the source contains `GRYADKA.TOKEN`. Earlier writes are then committed before the
+    /// script runs. A script that computes that name gets an error if they have not been.
+    pub names_token: bool,
 }
 
 /// A node's scripts. When it is full, the least recently used one is dropped; clients respond to
@@ -31,7 +35,7 @@ struct Entries {
 }
 
 struct Entry {
-    source: Bytes,
+    script: Script,
     last_use: u64,
 }
 
@@ -41,30 +45,34 @@ impl ScriptCache {
         let entry = entries.scripts.get_mut(digest)?;
         entries.uses += 1;
         entry.last_use = entries.uses;
-        Some(Script { digest: *digest, source: entry.source.clone(), is_new: false })
+        Some(entry.script.clone())
     }
 
     pub(crate) fn identify(&self, source: &Bytes) -> Script {
         let digest = digest(source);
         let cached = self.find(&digest).filter(|cached| cached.source == source);
-        cached.unwrap_or_else(|| Script { digest, source: source.clone(), is_new: true })
+        cached.unwrap_or_else(|| {
+            let names_token = source.windows(TOKEN.len()).any(|word| is(word, TOKEN));
+            Script { digest, source: source.clone(), is_new: true, names_token }
+        })
     }
 
     /// Caches a script. Returns false if a different script has its digest (a SHA-1 collision).
     pub(crate) fn insert(&self, script: &Script) -> bool {
         let entries = &mut *self.lock();
         if let Some(entry) = entries.scripts.get(&script.digest) {
-            return entry.source == script.source;
+            return entry.script.source == script.source;
         }
         entries.uses += 1;
         entries.bytes += script.source.len();
-        let entry = Entry { source: script.source.clone(), last_use: entries.uses };
+        let entry =
+            Entry { script: Script { is_new: false, ..script.clone() }, last_use: entries.uses };
         entries.scripts.insert(script.digest, entry);
         while entries.scripts.len() > MAX_CACHED_SCRIPTS || entries.bytes > MAX_CACHED_SCRIPT_BYTES
         {
             let oldest = entries.scripts.iter().min_by_key(|(_, entry)| entry.last_use);
             let (&digest, entry) = oldest.expect("a full cache has scripts");
-            entries.bytes -= entry.source.len();
+            entries.bytes -= entry.script.source.len();
             entries.scripts.remove(&digest);
         }
         true

@@ -8,7 +8,8 @@ use bytes::Bytes;
 use crate::command::syntax::is;
 
 /// Redis's command table, with entries `NAME:ARITY` or `NAME|SUBCOMMAND:ARITY`. A negative arity is
-/// a minimum, and `!` marks the commands that scripts must not call.
+/// a minimum, and `!` marks the commands that scripts must not call. The last line has the commands
+/// that this server supports although Redis 7.0 does not.
 pub(super) const COMMANDS: &str = include_str!("redis-commands.txt");
 
 /// Why Redis does not run a script's command.

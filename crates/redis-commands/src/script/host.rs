@@ -136,6 +136,9 @@ fn command(arguments: &MultiValue, context: &mut Context, meter: &Meter) -> Resu
     });
     match parsed {
         Ok(command) if context.rights.permits(command.access()) => {
+            if let Some(error) = command.abort_on(&context.draft) {
+                return Err(meter.stop(Abort::Refused(error)));
+            }
             context.has_written |= command.access().write;
             Ok(command.apply(&mut context.draft))
         }

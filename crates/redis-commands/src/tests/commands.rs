@@ -90,7 +90,7 @@ fn lifetimes() {
 
 #[test]
 fn batches_keep_the_countdown_unless_they_replace_it() {
-    let state = State { value: Some("1".into()), index: 3, ttl_ms: Some(800) };
+    let state = State { value: Some("1".into()), index: 3, ttl_ms: Some(800), ..State::default() };
     let set = |value: &'static str, lifetime| Some(Write::Set(value.into(), lifetime));
     for (lines, expected) in [
         (&["INCR k", "INCR k"][..], set("3", Lifetime::Keep)),

@@ -178,6 +178,18 @@ fn polling_a_held_lock_only_reads() {
     assert_eq!((model.calls.take(), model.counter()), (vec!["read", "change"], 7));
 }
 
+/// Only a swap has the priority of a renewal.
+#[test]
+fn a_conditional_renewal_is_committed_like_the_script_that_it_replaces() {
+    let script = "EVAL \"redis.call('pexpire', KEYS[1], 50)\" 1 k";
+    for line in [script, "SET k 1 IFEQ 1 PX 50", "SET k 1 IFDEQ 65cd25028f98f158 PX 50"] {
+        let model = Model::new(Vec::new());
+        model.overtake();
+        assert!(model.commit(&Batch::new(vec![request(line)]), None).is_ok());
+        assert_eq!(model.calls.take(), ["read", "swap"], "{line}");
+    }
+}
+
 #[test]
 fn conflicts_end_at_the_attempt_limit_or_the_deadline() {
     for (is_overdue, swaps) in [(false, 64), (true, 1)] {
@@ -217,7 +229,12 @@ fn a_withdrawn_release_leaves_the_next_holder_alone() {
     release.decide_with(move |_| {
         if shared.load(Ordering::Relaxed) { Verdict::Withdraw } else { Verdict::Run }
     });
-    let held = |by: &'static str, index| State { value: Some(by.into()), index, ttl_ms: Some(9) };
+    let held = |by: &'static str, index| State {
+        value: Some(by.into()),
+        index,
+        ttl_ms: Some(9),
+        ..State::default()
+    };
     let attempts = || {
         has_gone.store(false, Ordering::Relaxed);
         let batch = Batch::new(vec![release.clone(), request("PTTL k")]);

@@ -2,21 +2,21 @@
 
 use super::*;
 
-fn group(lines: &str) -> Request {
+pub fn group(lines: &str) -> Request {
     let mut requests = lines.split("; ").map(request);
     let mut group = requests.next().unwrap();
     requests.for_each(|next| assert!(group.join(next).is_none()));
     group
 }
 
-fn evaluate(requests: Vec<Request>, state: &State) -> (Vec<String>, Option<Write>) {
+pub fn evaluate(requests: Vec<Request>, state: &State) -> (Vec<String>, Option<Write>) {
     let mut lua = Interpreter::new(Budget::FULL, Arc::default(), frozen_clock);
     let Evaluation { replies, write } = Batch::new(requests).evaluate(state, &mut lua).unwrap();
     (replies.iter().map(show).collect(), write)
 }
 
-fn held(ttl_ms: Option<u64>) -> State {
-    State { value: Some("1".into()), index: 1, ttl_ms }
+pub fn held(ttl_ms: Option<u64>) -> State {
+    State { value: Some("1".into()), index: 1, ttl_ms, ..State::default() }
 }
 
 #[test]
@@ -44,6 +44,13 @@ fn only_what_deletes_a_key_or_shortens_its_life_is_harmful() {
         ("GET k; GETDEL k", held(None), true),
         (&format!("{release} 1"), held(None), true),
         (&format!("{release} 2"), held(None), false),
+        ("DELEX k IFEQ 1", held(None), true),
+        ("DELEX k IFNE 2", held(None), true),
+        ("DELIFEQ k 1", held(None), true),
+        ("DELIFEQ k 2", held(None), false),
+        ("SET k 1 IFEQ 1 PX 999", held(Some(1000)), true),
+        ("INCREX k PX 999", held(Some(1000)), true),
+        ("INCREX k PX 999 ENX", held(Some(1000)), false),
         ("PEXPIRE k 999", held(Some(1000)), true),
         ("PEXPIRE k 1000", held(Some(1000)), false),
         ("SET k 2 PX 999", held(None), true),

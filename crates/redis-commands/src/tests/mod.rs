@@ -3,6 +3,7 @@
 mod commands;
 mod commits;
 mod groups;
+mod locks;
 mod pipelines;
 mod protocol;
 mod scripts;
@@ -59,6 +60,9 @@ fn show(reply: &Reply) -> String {
 /// What a register does with a write.
 fn store(state: &mut State, write: Write) {
     state.index += 1;
+    if !matches!(write, Write::Renew(_)) {
+        state.written_index = state.index;
+    }
     match write {
         Write::Set(value, Lifetime::Keep) => state.value = Some(value),
         Write::Set(value, Lifetime::Permanent) => (state.value, state.ttl_ms) = (Some(value), None),

@@ -57,7 +57,7 @@ fn watch_notices_changes_within_a_batch() {
     assert_eq!(replies, [Reply::Array(vec![Reply::Integer(1)]), Reply::NullArray]);
 
     // A new value can have the index that the absent key reported.
-    let created = State { value: Some("1".into()), index: 3, ttl_ms: None };
+    let created = State { value: Some("1".into()), index: 3, ttl_ms: None, ..State::default() };
     assert_eq!(
         Batch::new(vec![watched(3)]).evaluate_commands(&created).replies,
         [Reply::NullArray]

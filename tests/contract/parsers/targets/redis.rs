@@ -62,7 +62,7 @@ fn handle(session: &mut Session, words: Vec<Bytes>, lua: &mut Interpreter) {
         return;
     };
     let may_write = request.key().is_some() && !request.is_read_only();
-    let state = State { value: Some("7".into()), index: 1, ttl_ms: Some(1000) };
+    let state = State { value: Some("7".into()), index: 1, ttl_ms: Some(1000), ..State::default() };
     let Ok(evaluation) = Batch::new(vec![request]).evaluate(&state, lua) else { return };
     assert!(may_write || evaluation.write.is_none());
     let mut encoded = BytesMut::new();

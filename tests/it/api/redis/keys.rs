@@ -72,3 +72,26 @@ fn operators_scan_and_count_one_database() {
         assert!(info.contains(field), "{info}");
     }
 }
+
+#[test]
+fn each_holder_gets_a_higher_token_at_every_node() {
+    let cluster = prepare(3, &[], |_, _| {}).started();
+    let mut clients = [0, 1, 2].map(|node| connect(&cluster, node));
+    let mut tokens = Vec::new();
+    for (round, end) in ["DELEX l IFEQ me", "PEXPIRE l 1", "DEL l", "PERSIST l"].iter().enumerate()
+    {
+        // One pipeline releases the lock, takes it with the same value, and asks for the token.
+        let mut pipeline = ::redis::pipe();
+        pipeline.del("l").ignore().cmd("SET").arg(&["l", "me", "NX", "PX", "3600000"]).ignore();
+        pipeline.cmd("GRYADKA.TOKEN").arg("l").arg("me");
+        let (token,): (u64,) = pipeline.query(&mut clients[round % 3]).unwrap();
+        for client in &mut clients {
+            assert_eq!(ask(client, "SET l me IFEQ me PX 3600000"), "OK");
+            assert_eq!(ask(client, "GRYADKA.TOKEN l me"), token.to_string());
+            assert_eq!(ask(client, "GRYADKA.TOKEN l you"), "nil");
+        }
+        tokens.push(token);
+        assert_eq!(ask(&mut clients[0], end), "1");
+    }
+    assert!(tokens.is_sorted_by(|earlier, later| earlier < later), "{tokens:?}");
+}

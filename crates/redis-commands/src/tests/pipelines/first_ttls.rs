@@ -122,7 +122,7 @@ fn a_lock_whose_outcome_was_unknown_gets_its_ttl() {
         client.clock.advance(TIMEOUT);
         client.pipeline.on_ended(number, unknown().into());
         assert_eq!(client.replies(), "?");
-        let state = State { value: Some(value.into()), index, ttl_ms: None };
+        let state = State { value: Some(value.into()), index, ttl_ms: None, ..State::default() };
         assert_eq!(client.run("PEXPIRE k 5", &state), expected, "{state:?}");
     }
 }

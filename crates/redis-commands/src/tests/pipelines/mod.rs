@@ -48,7 +48,7 @@ struct Connection {
 }
 
 fn key(ttl_ms: Option<u64>) -> State {
-    State { value: Some("1".into()), index: 1, ttl_ms }
+    State { value: Some("1".into()), index: 1, ttl_ms, ..State::default() }
 }
 
 fn unknown() -> Result<Reply, RequestError> {

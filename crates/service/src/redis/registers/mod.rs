@@ -14,11 +14,10 @@ mod translation;
 
 use std::sync::Arc;
 
-use caspaxos::{ChangeFunction, Leases, Lifetime};
+use caspaxos::{ChangeFunction, Lease, Leases, Lifetime};
 use futures::future::LocalBoxFuture;
 use health::capacity::Cost;
 use identity::{FeatureLevel, RestoreMark};
-use kv::v2::Ttl;
 use kv::{Command, Key, KeyResponse, MAX_VALUE_BYTES, Record, RequestError, Submission};
 use redis_commands::{State, Swap, Write};
 
@@ -178,11 +177,8 @@ impl Registers {
         let translation = self.translation();
         let function = ChangeFunction::new(move |current| {
             let lease = current.lease();
-            let state = State {
-                value: current.record.value.clone(),
-                index: current.record.modified_index,
-                ttl_ms: lease.map(|lease| lease.ttl().as_millis() as u64),
-            };
+            let ttl_ms = lease.map(|lease| lease.ttl().as_millis() as u64);
+            let state = to_state(current.record.clone(), lease, ttl_ms);
             let write = shared(state, lease.map_or(0, |lease| lease.start_index()))?;
             value_bytes(&write).ok()?;
             Some(translation.change(write, current.record.is_live()))
@@ -268,8 +264,10 @@ impl Registers {
         if is_read {
             self.check()?;
         }
-        let before = to_state(outcome.before, leases.remaining_before);
-        Ok((before, to_state(outcome.after, leases.remaining_after)))
+        let [ms_before, ms_after] = [leases.remaining_before, leases.remaining_after]
+            .map(|ttl| ttl.map(|it| it.remaining_ms));
+        let before = to_state(outcome.before, leases.before, ms_before);
+        Ok((before, to_state(outcome.after, leases.after, ms_after)))
     }
 
     fn translation(&self) -> Translation {
@@ -286,9 +284,9 @@ impl Registers {
     }
 }
 
-fn to_state(record: Record, ttl: Option<Ttl>) -> State {
-    let ttl_ms = ttl.map(|it| it.remaining_ms);
-    State { value: record.value, index: record.modified_index, ttl_ms }
+fn to_state(record: Record, lease: Option<Lease>, ttl_ms: Option<u64>) -> State {
+    let written_index = lease.map_or(record.modified_index, |lease| lease.written_index());
+    State { value: record.value, index: record.modified_index, written_index, ttl_ms }
 }
 
 /// A write's memory cost. It is zero for a key that already has a TTL: no write makes such a key
@@ -338,6 +336,7 @@ mod tests {
     use futures::FutureExt;
     use futures::future::ready;
     use health::capacity::Stage;
+    use kv::v2::Ttl;
     use os::lock;
 
     use super::*;
