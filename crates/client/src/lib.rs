@@ -1,5 +1,8 @@
 //! Clients for etcd's v2 keys API and its v3 API. Read `connection/mod.rs` first.
 //!
+//! Most programs want a [`Handle`], which tasks and threads can share. It runs the types below on
+//! a thread of its own. The crate's `README.md` has a first program.
+//!
 //! A [`Connection`] is one TCP connection that sends one request at a time. An error closes it, and
 //! the next request opens a new one. Responses are typed: a [`KeyNode`], a [`Conflict`], "not
 //! found", or a [`ClientError`] that knows whether the request may have taken effect. Both the
@@ -24,6 +27,7 @@ mod connection;
 mod endpoint;
 mod entry;
 mod error;
+mod handle;
 mod operator;
 mod response;
 mod retries;
@@ -37,6 +41,7 @@ pub use connection::{
 pub use endpoint::{BadEndpoint, Endpoint};
 pub use entry::Entry;
 pub use error::{ClientError, ErrorKind, StatedOutcome};
+pub use handle::{Handle, LockHandle, WatchHandle};
 pub use net::tls::{Files as TlsFiles, Tls, TlsError};
 pub use operator::{Operator, OperatorError};
 pub use response::{Conflict, ConflictReason, KeyNode, Written};
@@ -49,6 +54,10 @@ pub use {
     connection::{BootInstant, LeaseKeeper},
     security::{handshake_settings, http_client_to},
 };
+
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;
 
 /// The maximum size of a response, in bytes. The response to a write has the new and the previous
 /// value, of up to 1 MiB each, and JSON may escape each of their bytes as six.

@@ -2,7 +2,8 @@
 //!
 //! The holder creates the key with a TTL and a value that is unique to it (its *claim*). Renewal
 //! and release compare that value, so they are safe to repeat. If the outcome of the creation is
-//! unknown, reading the key reveals it. The key's `createdIndex` is the fencing token.
+//! unknown, reading the key reveals it. The key's `createdIndex` is the fencing token. Contenders
+//! that have to wait do so in a queue (`queue/mod.rs`), on which exclusion does not depend.
 
 use std::time::Duration;
 
@@ -14,6 +15,7 @@ use super::backoff::Outage;
 use super::directory::normalized;
 use super::lease::{BootInstant, Lease, LockLost};
 use super::lease_keeper::LeaseKeeper;
+use super::queue::Queue;
 use super::renewal::Renewer;
 use super::{Connection, Expected, ttl};
 use crate::{ClientError, Entry, ErrorKind, Written};
@@ -44,7 +46,8 @@ impl From<&Entry> for Leader {
     }
 }
 
-/// One contender for a lock or an election. Waiting contenders are not served in order.
+/// One contender for a lock or an election. Those that wait in [`Lock::acquire`] get the lock in
+/// the order of their arrival.
 ///
 /// An acquired lock is renewed by a task on the current thread, which must not be blocked.
 /// Dropping the `Lock` stops the renewal and leaves the key to expire.
@@ -61,6 +64,18 @@ pub struct Lock {
     /// Whether this contender has tried to create the lock's key, and so may have to delete it.
     may_hold: bool,
     lease_keeper: LeaseKeeper,
+    queue: Queue,
+    /// Whether the queue has just let this contender try the lock.
+    has_turn: bool,
+}
+
+/// Takes a contender out of the queue when its wait ends, even by cancellation.
+struct Waiting<'a>(&'a mut Lock);
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.0.queue.leave();
+    }
 }
 
 impl Connection {
@@ -68,11 +83,13 @@ impl Connection {
     /// see `value` as [`Leader::value`]. `ttl` is rounded up to whole seconds.
     pub fn lock(&self, key: &str, value: &str, ttl: Duration) -> Lock {
         let claim = Claim { holder: value.into(), id: format!("{:032x}", rand::random::<u128>()) };
-        let reader = self.fork();
+        let (reader, key) = (self.fork(), normalized(key));
         Lock {
             writer: reader.fork().with_retries(None),
             reader,
-            key: normalized(key),
+            queue: Queue::of(&key),
+            has_turn: false,
+            key,
             claim: serde_json::to_string(&claim).expect("two strings"),
             ttl: Duration::from_secs(ttl::seconds(ttl).min(u32::MAX.into())),
             may_hold: false,
@@ -90,15 +107,44 @@ impl Connection {
 
 impl Lock {
     /// Waits until the lock is acquired. Fails if a request is rejected, or if no node is available
-    /// for [`Retries::within`](crate::Retries::within). After an error or a cancellation, call this
-    /// method again or [release](Lock::release) the lock.
+    /// for [`Retries::within`](crate::Retries::within). An error or a cancellation gives up this
+    /// contender's place in the queue. After one, call this method again or
+    /// [release](Lock::release) the lock.
     pub async fn acquire(&mut self) -> Result<Lease, ClientError> {
+        let waiting = Waiting(self);
         loop {
-            if let Some(lease) = self.try_acquire().await? {
+            if let Some(lease) = waiting.0.try_acquire_in_turn().await? {
                 return Ok(lease);
             }
-            self.wait_until_free().await?;
+            waiting.0.wait_for_turn().await?;
         }
+    }
+
+    /// Like [`Lock::try_acquire`], but also returns `None` if a waiter is ahead of this contender.
+    #[doc(hidden)]
+    pub async fn try_acquire_in_turn(&mut self) -> Result<Option<Lease>, ClientError> {
+        let has_turn = std::mem::take(&mut self.has_turn);
+        if !has_turn && !self.queue.is_clear(&mut self.reader).await? {
+            return Ok(None);
+        }
+        self.claim_key(has_turn).await
+    }
+
+    /// Joins the queue in the background. The contender stays in it until it has the lock.
+    #[doc(hidden)]
+    pub fn join_queue(&mut self) {
+        self.queue.join(&self.reader);
+    }
+
+    /// Joins the queue, and waits until [`Lock::try_acquire_in_turn`] is worth calling.
+    #[doc(hidden)]
+    pub async fn wait_for_turn(&mut self) -> Result<(), ClientError> {
+        self.join_queue();
+        let mut watcher = self.reader.watch(&self.key).await?;
+        self.queue.await_turn(&mut watcher, &self.claim).await?;
+        self.reader.follow(&watcher.connection);
+        self.has_turn = true;
+        Ok(())
     }
 
     /// Waits until no other contender holds the lock, without acquiring it.
@@ -111,11 +157,20 @@ impl Lock {
         Ok(())
     }
 
-    /// Like [`Lock::acquire`], but returns `None` if another contender holds the lock.
+    /// Like [`Lock::acquire`], but returns `None` if another contender holds the lock. It takes a
+    /// free lock even if others are waiting for it.
     pub async fn try_acquire(&mut self) -> Result<Option<Lease>, ClientError> {
+        self.claim_key(false).await
+    }
+
+    /// Creates the lock's key unless another contender has it. `seems_free` saves the first read.
+    async fn claim_key(&mut self, mut seems_free: bool) -> Result<Option<Lease>, ClientError> {
         let mut outage = Outage::default();
         loop {
-            let current = self.reader.entry(&self.key).await?;
+            let current = match std::mem::take(&mut seems_free) {
+                true => None,
+                false => self.reader.entry(&self.key).await?,
+            };
             self.writer.follow(&self.reader);
             let sent = BootInstant::now();
             let written = match current {
@@ -133,6 +188,7 @@ impl Lock {
                 Ok(Written::Done { after, .. }) => {
                     let lease = Lease::new(after.created_index, sent, self.ttl);
                     if let Some(lease) = self.start_renewal(lease).await {
+                        self.queue.leave();
                         return Ok(Some(lease));
                     }
                     // Too little of the lease is left to start work.
@@ -199,6 +255,13 @@ impl Lock {
     /// After an error the key is left to expire.
     pub async fn release(mut self) -> Result<bool, ClientError> {
         self.lease_keeper = LeaseKeeper::default();
+        self.queue.leave();
+        let released = self.give_up_key().await;
+        self.queue.close().await;
+        released
+    }
+
+    async fn give_up_key(&mut self) -> Result<bool, ClientError> {
         if !self.may_hold {
             return Ok(false);
         }

@@ -11,7 +11,9 @@ mod lease;
 mod lease_keeper;
 mod lock;
 mod pages;
+mod pool;
 mod position;
+mod queue;
 mod renewal;
 mod request;
 mod ttl;
@@ -28,6 +30,7 @@ pub use self::lease::{BootInstant, Lease, LockLost};
 pub use self::lease_keeper::LeaseKeeper;
 pub use self::lock::{Leader, Lock};
 pub use self::pages::Pages;
+pub(crate) use self::pool::Pool;
 use self::request::{Parameters, Request, encoded, path, put};
 pub use self::watch::{Change, ChangeKind, Watcher};
 use super::cluster_pin::ClusterPin;
@@ -38,7 +41,8 @@ use super::{ClientError, Retries};
 
 /// One TCP connection to one node, opened by the first request and kept.
 ///
-/// It must be used within an actix system. Any error closes it, so that a late response is never
+/// It must be used within an actix system or tokio's `LocalSet`, and is neither `Send` nor `Clone`.
+/// A [`Handle`](crate::Handle) is both. Any error closes it, so that a late response is never
 /// mistaken for the next one. The next request reconnects, to another node if there is one and the
 /// error was transient.
 pub struct Connection {
@@ -186,12 +190,21 @@ impl Connection {
     /// Returns a separate connection to the same nodes, with linearizable reads and no deadline. It
     /// always checks the cluster ID: watch positions and leases mean nothing in another cluster.
     fn fork(&self) -> Connection {
+        let pin = Some(self.pin.clone().unwrap_or_default());
+        Connection { deadline: None, reads_ask_quorum: true, pin, ..self.duplicate() }
+    }
+
+    /// Returns a separate connection with the same settings. It has request IDs of its own, because
+    /// a node would take a write with a copied ID for a retry, and return another write's result.
+    fn duplicate(&self) -> Connection {
         Connection {
             urls: self.urls.clone(),
             current: self.current,
+            deadline: self.deadline,
+            reads_ask_quorum: self.reads_ask_quorum,
             retries: self.retries,
             heeds_names: self.heeds_names,
-            pin: Some(self.pin.clone().unwrap_or_default()),
+            pin: self.pin.clone(),
             ..Connection::new(&self.urls[0], self.request_timeout)
         }
         .with_credentials(self.credentials.clone())
@@ -199,11 +212,15 @@ impl Connection {
 
     /// Switches to the node that `fork` uses, to avoid timing out on nodes that `fork` has left.
     fn follow(&mut self, fork: &Connection) {
-        if self.current != fork.current {
-            (self.current, self.is_verified) = (fork.current, false);
-        }
+        self.move_to(fork.current);
         if fork.is_verified {
             (self.is_verified, self.unverified_errors) = (true, 0);
+        }
+    }
+
+    fn move_to(&mut self, node: usize) {
+        if self.current != node {
+            (self.current, self.is_verified) = (node, false);
         }
     }
 

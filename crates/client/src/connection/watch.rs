@@ -39,6 +39,15 @@ pub struct Change {
     pub entry: Entry,
 }
 
+impl Change {
+    pub(crate) fn apply_to(&self, keys: &mut BTreeMap<String, Entry>) {
+        match self.kind {
+            ChangeKind::Set => keys.insert(self.entry.key.clone(), self.entry.clone()),
+            ChangeKind::Delete | ChangeKind::Expire => keys.remove(&self.entry.key),
+        };
+    }
+}
+
 /// A local copy of a key or of a directory's keys, updated by [`Watcher::next`].
 ///
 /// It resumes at another node when its node fails. If the server no longer has the missed events,
@@ -117,11 +126,7 @@ impl Watcher {
         let mut outage = Outage::default();
         loop {
             if let Some(change) = self.pending.pop_front() {
-                let key = change.entry.key.clone();
-                match change.kind {
-                    ChangeKind::Set => self.keys.insert(key, change.entry.clone()),
-                    ChangeKind::Delete | ChangeKind::Expire => self.keys.remove(&key),
-                };
+                change.apply_to(&mut self.keys);
                 return Ok(change);
             }
             let Some(position) = self.position.as_ref().map(Position::query) else {
@@ -157,8 +162,13 @@ impl Watcher {
     }
 
     fn covers(&self, entry: &Entry) -> bool {
+        // etcd sends the events of hidden keys too, when it replays its history.
+        let is_visible = || !entry.key[self.name.len()..].split('/').any(|it| it.starts_with('_'));
         !entry.is_directory
-            && if self.is_recursive { entry.is_inside(&self.name) } else { entry.key == self.name }
+            && match self.is_recursive {
+                true => entry.is_inside(&self.name) && is_visible(),
+                false => entry.key == self.name,
+            }
     }
 
     async fn receive(&mut self, position: &str) -> Result<(), ClientError> {

@@ -56,6 +56,8 @@ pub struct Watch {
 
 /// Run a command while holding a lock
 ///
+/// Waiters get the lock in the order of their arrival.
+///
 /// The command gets GRYADKA_LOCK_KEY and GRYADKA_FENCING_TOKEN, a number that grows with each
 /// holder. If the lock cannot be renewed or gryadkactl dies, the command and its descendants get
 /// SIGTERM, then SIGKILL before the lock can expire. Processes that outlive the command are
@@ -68,6 +70,8 @@ pub struct Watch {
         uses only v3 keys, so its token is a revision even where v2 is on
     gryadkactl lock locks/report --wait 0s -- make report
         gives up if the lock is held
+    gryadkactl lock locks/report --wait 0s --hold-at-least 5m -- make report
+        in the crontab of several hosts, runs the job on only one of them
 
 EXIT CODES:
     The command's exit code (128 + N for signal N), or:
@@ -80,6 +84,9 @@ EXIT CODES:
 pub struct Lock {
     #[structopt(flatten)]
     contender: Contender,
+    /// Keep the lock for at least this long, even if the command ends sooner
+    #[structopt(long, value_name = "TIME", requires = "COMMAND", parse(try_from_str = parse_wait))]
+    hold_at_least: Option<Duration>,
     /// The command (default: print the token and hold the lock until interrupted)
     #[structopt(name = "COMMAND", last = true)]
     _command: Vec<String>,
@@ -140,7 +147,7 @@ fn command() -> Vec<OsString> {
     std::env::args_os().skip_while(|word| word != "--").skip(1).collect()
 }
 
-/// Parses `--wait`, which may be zero, unlike other durations.
+/// Parses `--wait` and `--hold-at-least`, which may be zero, unlike other durations.
 fn parse_wait(text: &str) -> Result<Duration, String> {
     match humantime::parse_duration(text) {
         Ok(Duration::ZERO) => Ok(Duration::ZERO),
@@ -181,15 +188,16 @@ pub enum Keyspace {
 }
 
 /// Holds a lock, then exits.
-pub fn lock(Lock { contender, .. }: Lock, keyspace: Keyspace) -> ! {
+pub fn lock(Lock { contender, hold_at_least, .. }: Lock, keyspace: Keyspace) -> ! {
     let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-    contend(contender, format!("pid {} on {}", std::process::id(), host.trim()), keyspace)
+    let value = format!("pid {} on {}", std::process::id(), host.trim());
+    contend(contender, value, hold_at_least.unwrap_or_default(), keyspace)
 }
 
 /// Campaigns or observes, then exits.
 pub fn elect(Elect { contender, value, observe, .. }: Elect, keyspace: Keyspace) -> ! {
     if !observe {
-        contend(contender, value.expect("required without --observe"), keyspace);
+        contend(contender, value.expect("required without --observe"), Duration::ZERO, keyspace);
     }
     let Contender { target, key, .. } = contender;
     let settings = target.settings(Effect::Reads);
@@ -202,10 +210,12 @@ pub fn elect(Elect { contender, value, observe, .. }: Elect, keyspace: Keyspace)
 fn contend(
     Contender { target, key, ttl, wait }: Contender,
     value: String,
+    hold_at_least: Duration,
     keyspace: Keyspace,
 ) -> ! {
     let (settings, ttl) = (target.settings(Effect::Writes), ttl.unwrap_or(DEFAULT_TTL));
-    let lock = LockCommand { name: key, value, ttl, wait, is_v3: keyspace == Keyspace::V3 };
+    let is_v3 = keyspace == Keyspace::V3;
+    let lock = LockCommand { name: key, value, ttl, wait, hold_at_least, is_v3 };
     match hold_lock(settings.handle().boxed_local(), &lock, &command()) {
         Ok(0) => runtime::end(),
         Ok(code) => std::process::exit(code),

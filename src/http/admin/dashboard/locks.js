@@ -31,10 +31,13 @@ const isNamedLikeLock = name => /lock|mutex|leader/i.test(name);
 const isContender = ({ key, lease }) => Boolean(lease) && key.endsWith(`/${lease}`);
 const isWellKnown = entry => isContender(entry) || entry.space === "v2" && claimant(entry) !== null;
 
+// The waiters for a v2 lock are listed in a hidden key beside it.
+const isWaiterList = ({ space, key }) => space === "v2" && /\/_lock-queue\.[^/]*$/.test(key);
+
 // The lock that an entry may hold or wait for.
 function lockName(entry) {
   if (isContender(entry)) return entry.key.slice(0, -entry.lease.length);
-  return mayBeLock(entry) ? entry.key : null;
+  return mayBeLock(entry) && !isWaiterList(entry) ? entry.key : null;
 }
 
 // etcd's locks have no value, and `gryadkactl v3 lock` names its process.
@@ -140,7 +143,7 @@ function joinKeyspaces(locks) {
 
 function drawLock({ space, name, entries, count, hasValues, isKnown, hasQueue }, times) {
   const kind = !isKnown ? `key with a ${space === "v3" ? "lease" : "TTL"}: a lock, or else a value that expires`
-    : space === "v2" ? `gryadkactl lock or election${hasQueue ? `, ${number(count - 1)} waiting` : "; waiters are not recorded"}`
+    : space === "v2" ? `gryadkactl lock or election${hasQueue ? `, ${number(count - 1)} waiting` : ""}`
     : hasValues ? `election or service registration, ${counted(count, "key")}` : `lock, ${number(count - 1)} waiting`;
   const rows = entries.map((entry, at) => [
     at === 0 ? element("b", { class: "good" }, hasValues ? "oldest (leader)" : "holder")

@@ -26,10 +26,15 @@ macro_rules! on_all_servers {
 mod backups;
 #[path = "../../../../examples/coordination.rs"]
 mod example;
+mod handles;
 mod locks;
 mod proxies;
+mod queues;
 mod recipes;
 mod watches;
+#[expect(dead_code, reason = "the test calls only `serve`")]
+#[path = "../../../../crates/client/examples/axum.rs"]
+mod web_server;
 
 use std::process::{Command, Output};
 use std::sync::atomic::{AtomicUsize, Ordering};

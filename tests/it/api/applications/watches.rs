@@ -11,6 +11,7 @@ use crate::support::{Cluster, Protocol, TIMEOUT, freeze, request, wait_for_log, 
 on_all_servers! {
     changes_are_printed_one_per_line
     a_watcher_catches_up_beyond_the_history
+    a_watcher_that_catches_up_skips_hidden_keys
 }
 
 on_both_protocols! {
@@ -36,6 +37,18 @@ fn changes_are_printed_one_per_line(cluster: Cluster) {
     request("DELETE", &format!("{}/v2/keys/d?recursive=true", cluster.url(0)), None).unwrap();
     wait_for_log(&watch, "delete\td/e/b\n");
     assert!(!watch.log().contains("outside"));
+}
+
+fn a_watcher_that_catches_up_skips_hidden_keys(cluster: Cluster) {
+    actix::System::new().block_on(async {
+        let mut store = Connection::new(&cluster.url(0), TIMEOUT);
+        let mut watcher = store.watch_directory("d").await.unwrap();
+        for key in ["d/_hidden", "d/_hidden-too/a", "d/shown"] {
+            store.set(key, "").await.unwrap();
+        }
+        let change = tokio::time::timeout(TIMEOUT, watcher.next()).await.unwrap().unwrap();
+        assert_eq!(change.entry.key, "d/shown");
+    });
 }
 
 fn a_watcher_catches_up_beyond_the_history(cluster: Cluster) {

@@ -12,6 +12,8 @@ pub struct LockCommand {
     pub ttl: Duration,
     /// How long to wait for the current holder; `None` means forever.
     pub wait: Option<Duration>,
+    /// The least time for which the lock is kept, even if the command ends sooner.
+    pub hold_at_least: Duration,
     /// Whether the lock has only v3 keys, even where v2 is on.
     pub is_v3: bool,
 }

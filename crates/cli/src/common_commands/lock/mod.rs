@@ -23,7 +23,7 @@ use client::{Lease, LeaseKeeper, LockLost};
 use futures::future::LocalBoxFuture;
 use futures::{StreamExt, stream};
 use guard::{EXIT_LOST, Guard};
-use named::NamedLock;
+use named::{Attempt, NamedLock};
 use nix::sys::signal::Signal;
 use os::terminal::warn;
 use processes::{Exit, is_in_foreground};
@@ -39,6 +39,8 @@ pub use command::LockCommand;
 pub use signals::pass_on_ctrl_c;
 
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The limit of the attempt that ends `--wait`. An outage must not prolong the wait by much.
+const LAST_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a sender such as systemd may take to signal the processes one by one.
 const SIGNAL_SPREAD: Duration = Duration::from_millis(25);
 const EXIT_CANNOT_RUN: i32 = 126;
@@ -72,22 +74,22 @@ pub fn run_if_lock_guard() {
 /// must have no other thread.
 pub fn hold_lock(
     cluster: LocalBoxFuture<'_, ClusterHandle>,
-    lock: &LockCommand,
+    options: &LockCommand,
     command: &[OsString],
 ) -> Result<i32, KeyError> {
-    let (key, wait) = (lock.name.as_str(), lock.wait);
+    let key = options.name.as_str();
     let mut signals = Signals::block().map_err(|error| failure(key, error))?;
     // Never drop the runtime, because that would wait for any DNS lookup still in progress.
     let system = std::mem::ManuallyDrop::new(actix::System::new());
     let exit = system.block_on(async {
         actix::spawn(crate::cluster::certificates::reload_certificates());
         let lock = tokio::select! {
-            lock = async { NamedLock::new(&cluster.await, lock).await } => lock?,
+            lock = async { NamedLock::new(&cluster.await, options).await } => lock?,
             signal = signals.next() => {
                 return signal.map(Exit::Signal).map_err(|error| failure(key, error));
             }
         };
-        contend(lock, key, wait, command, &mut signals).await
+        contend(lock, options, command, &mut signals).await
     })?;
     match exit {
         Exit::Signal(signal) if signals.was_received(signal) => die_of(signal),
@@ -98,17 +100,34 @@ pub fn hold_lock(
 /// Acquires the lock, runs `command` and releases the lock.
 async fn contend(
     mut lock: NamedLock<'_>,
-    key: &str,
-    wait: Option<Duration>,
+    options: &LockCommand,
     command: &[OsString],
     signals: &mut Signals,
 ) -> Result<Exit, KeyError> {
-    let result = hold(&mut lock, key, wait, command, signals).await;
+    let key = options.name.as_str();
+    let mut result = hold(&mut lock, options, command, signals).await;
+    let left =
+        lock.acquired_at.map_or_default(|at| options.hold_at_least.saturating_sub(at.elapsed()));
+    let lingers = result.is_ok()
+        && !left.is_zero()
+        && lock.lease_keeper.lease().is_ok()
+        && !signals.was_asked_to_stop();
+    if lingers
+        && linger(&mut lock, left, signals).await == Some(Signal::SIGINT)
+        && is_in_foreground()
+    {
+        result = Ok(Exit::Signal(Signal::SIGINT));
+    }
     // Discard pending signals, so that only a new one interrupts the release.
     while signals.take_any().is_some() {}
     match release(lock, signals).await {
         Ok(Some(Signal::SIGINT)) if is_in_foreground() => Ok(Exit::Signal(Signal::SIGINT)),
         Ok(_) | Err(LockLost::NotAcquired) => result,
+        // The command has finished under the lock, so its exit code stands.
+        Err(lost) if lingers => {
+            warn(format!("warning: {key:?}: after the command had ended, {lost}"));
+            result
+        }
         Err(lost) => {
             warn(format!("{key:?}: {lost}"));
             Ok(EXIT_LOST)
@@ -122,16 +141,16 @@ fn failure(key: &str, error: io::Error) -> KeyError {
 
 async fn hold(
     lock: &mut NamedLock<'_>,
-    key: &str,
-    wait: Option<Duration>,
+    options: &LockCommand,
     command: &[OsString],
     signals: &mut Signals,
 ) -> Result<Exit, KeyError> {
+    let key = options.name.as_str();
     let failed = |error| failure(key, error);
     let lease = tokio::select! {
         biased;
         signal = signals.next() => return signal.map(Exit::Signal).map_err(failed),
-        lease = acquire(lock, key, wait) => lease?,
+        lease = acquire(lock, key, options.wait) => lease?,
     };
     if command.is_empty() {
         say(&lease.token.to_string());
@@ -153,18 +172,36 @@ async fn hold(
     exit.map_err(failed)
 }
 
+/// Keeps the lock for `time` after its command has ended, unless it is lost or a signal asks to stop.
+/// Returns that signal.
+async fn linger(lock: &mut NamedLock<'_>, time: Duration, signals: &mut Signals) -> Option<Signal> {
+    tokio::select! {
+        () = sleep(time) => None,
+        _ = lock.lease_keeper.lost() => None,
+        signal = signals.next_request_to_stop() => signal.ok(),
+    }
+}
+
 async fn acquire(
     lock: &mut NamedLock<'_>,
     key: &str,
     wait: Option<Duration>,
 ) -> Result<Lease, KeyError> {
     // The first attempt does not wait, and is not limited by `wait`.
-    if let Some(lease) = lock.acquire(false).await? {
-        return Ok(lease);
+    let waits = wait != Some(Duration::ZERO);
+    let mut lease = lock.acquire(if waits { Attempt::InTurn } else { Attempt::Once }).await?;
+    if lease.is_none() && waits {
+        let waited = timeout(wait.unwrap_or(Duration::MAX), lock.acquire(Attempt::Waiting)).await;
+        lease = match waited {
+            Ok(acquired) => acquired?,
+            // The lock may be free, and the wait too short to find the waiters ahead dead.
+            Err(_) => timeout(LAST_ATTEMPT_TIMEOUT, lock.acquire(Attempt::Once))
+                .await
+                .ok()
+                .and_then(|it| it.ok()?),
+        };
     }
-    let waited = timeout(wait.unwrap_or(Duration::MAX), lock.acquire(true)).await;
-    let held = || KeyError::Unexpected(format!("{key:?} is held by another client"));
-    waited.unwrap_or(Ok(None))?.ok_or_else(held)
+    lease.ok_or_else(|| KeyError::Unexpected(format!("{key:?} is held by another client")))
 }
 
 async fn supervise(

@@ -5,8 +5,13 @@
 //! contenders whose nodes have the v2 API off. The v2 lock excludes the clients that know only v2,
 //! and supplies the fencing token. A contender never waits for one lock while it holds the other,
 //! so it cannot deadlock with a script that nests them in either order.
+//!
+//! Each lock has a queue. A contender joins both when it starts to wait, so that a later client that
+//! knows only one of them does not pass it. If its turn comes first in v3, it waits for its turn in
+//! v2, and then queues in v3 again.
 
 use std::mem::take;
+use std::time::Instant;
 
 use client::{Lease, LeaseKeeper, Lock};
 use os::terminal::warn;
@@ -21,12 +26,24 @@ use crate::gryadka_commands::v2_keys::Keys;
 use crate::gryadka_commands::v2_keys::watch::tolerate_outage;
 use crate::output::format::KeyFormat;
 
+/// What an attempt does about other contenders.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Attempt {
+    /// It takes a free lock, even if others are waiting for the v2 lock.
+    Once,
+    /// It gives up if the lock is held or others are waiting.
+    InTurn,
+    /// It waits for its turn, and through any outage.
+    Waiting,
+}
+
 /// One contender. It has at least one of the two locks. It omits the v2 lock once its user is
 /// denied that lock, and the v3 lock if an attempt that does not wait is denied.
 pub(super) struct NamedLock<'a> {
     v3: Option<V3Lock<'a>>,
     v2: Option<Lock>,
     pub(super) lease_keeper: LeaseKeeper,
+    pub(super) acquired_at: Option<Instant>,
 }
 
 impl<'a> NamedLock<'a> {
@@ -35,7 +52,12 @@ impl<'a> NamedLock<'a> {
         command: &'a LockCommand,
     ) -> Result<Self, KeyError> {
         let (v3, v2) = keyspaces(cluster, command.is_v3).await?;
-        let mut lock = NamedLock { v3: None, v2: None, lease_keeper: LeaseKeeper::default() };
+        let mut lock = NamedLock {
+            v3: None,
+            v2: None,
+            lease_keeper: LeaseKeeper::default(),
+            acquired_at: None,
+        };
         if let Some(queue) = v3 {
             lock.v3 = Some(V3Lock::new(cluster, command, queue).await?);
         }
@@ -46,16 +68,15 @@ impl<'a> NamedLock<'a> {
         Ok(lock)
     }
 
-    /// Acquires the lock. With `waits`, it waits for other holders and through any outage. Without,
-    /// it returns `None` if another client holds the lock.
-    pub(super) async fn acquire(&mut self, waits: bool) -> Result<Option<Lease>, KeyError> {
-        while self.take_both(waits).await? {
+    /// Acquires the lock. Returns `None` if an attempt that does not wait has given up.
+    pub(super) async fn acquire(&mut self, attempt: Attempt) -> Result<Option<Lease>, KeyError> {
+        while self.take_both(attempt).await? {
             let v3 = self.v3.as_mut().map(|it| take(&mut it.lease_keeper));
             let v2 = self.v2.as_mut().map(|it| take(it.lease_keeper()));
             let keeper = v2.into_iter().chain(v3).reduce(LeaseKeeper::and).expect("one is left");
             // An outage between the two steps may have outlasted the v3 lock.
             if let Ok(lease) = keeper.lease() {
-                self.lease_keeper = keeper;
+                (self.lease_keeper, self.acquired_at) = (keeper, Some(Instant::now()));
                 return Ok(Some(lease));
             }
         }
@@ -63,10 +84,18 @@ impl<'a> NamedLock<'a> {
     }
 
     /// Takes the v3 lock and then the v2 lock. Returns false if another client holds either.
-    async fn take_both(&mut self, waits: bool) -> Result<bool, KeyError> {
+    async fn take_both(&mut self, attempt: Attempt) -> Result<bool, KeyError> {
+        let waits = attempt == Attempt::Waiting;
+        if let Some(v2) = self.v2.as_mut().filter(|_| waits) {
+            v2.join_queue();
+        }
         while self.take_v3(waits).await? {
             let Some(v2) = &mut self.v2 else { return Ok(true) };
-            let failure = match v2.try_acquire().await {
+            let acquired = match attempt {
+                Attempt::Once => v2.try_acquire().await,
+                Attempt::InTurn | Attempt::Waiting => v2.try_acquire_in_turn().await,
+            };
+            let failure = match acquired {
                 Ok(Some(_)) => return Ok(true),
                 other => other.err(),
             };
@@ -83,7 +112,7 @@ impl<'a> NamedLock<'a> {
                 v3.leave().await;
             }
             match failure {
-                None if waits => v2.wait_until_free().await.or_else(tolerate_outage)?,
+                None if waits => v2.wait_for_turn().await.or_else(tolerate_outage)?,
                 None => break,
                 Some(error) if waits => tolerate_outage(error)?,
                 Some(error) => return Err(error.into()),

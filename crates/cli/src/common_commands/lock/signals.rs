@@ -30,6 +30,10 @@ const FORWARDED: [Signal; 7] = [
     Signal::SIGALRM,
 ];
 
+/// The signals by which a user, a terminal or a service manager ends a job.
+const REQUESTS_TO_STOP: [Signal; 4] =
+    [Signal::SIGHUP, Signal::SIGINT, Signal::SIGQUIT, Signal::SIGTERM];
+
 /// Whether a signal is forwarded. Ignored signals are not, so `nohup` applies to the command too.
 pub fn is_forwarded(signal: Signal) -> bool {
     let ignored = own_stat().map_or(0, |stat| stat.sigignore);
@@ -100,6 +104,20 @@ impl Signals {
 
     pub(crate) fn was_received(&self, signal: Signal) -> bool {
         self.received.contains(signal)
+    }
+
+    pub(crate) fn was_asked_to_stop(&self) -> bool {
+        REQUESTS_TO_STOP.iter().any(|signal| self.was_received(*signal))
+    }
+
+    /// Waits for one of `REQUESTS_TO_STOP`, and discards other signals. It is safe to cancel.
+    pub(crate) async fn next_request_to_stop(&mut self) -> io::Result<Signal> {
+        loop {
+            let signal = self.next().await?;
+            if REQUESTS_TO_STOP.contains(&signal) {
+                return Ok(signal);
+            }
+        }
     }
 }
 

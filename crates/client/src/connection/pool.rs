@@ -1,0 +1,31 @@
+//! The connections of a `Handle`, each of which serves one request at a time.
+
+use std::cell::RefCell;
+
+use super::Connection;
+
+pub(crate) struct Pool {
+    /// The pattern for new connections. Its current node is the one that requests go to.
+    template: RefCell<Connection>,
+    idle: RefCell<Vec<Connection>>,
+}
+
+impl Pool {
+    pub fn new(template: Connection) -> Pool {
+        Pool { template: template.into(), idle: RefCell::default() }
+    }
+
+    /// Runs `work` on a connection that nothing else uses meanwhile. If that has to fail over, all
+    /// others follow it, so that a dead node does not cost each of them an error.
+    pub async fn lend<T>(&self, work: impl AsyncFnOnce(&mut Connection) -> T) -> T {
+        let (idle, node) = (self.idle.borrow_mut().pop(), self.template.borrow().current);
+        let mut connection = idle.unwrap_or_else(|| self.template.borrow().duplicate());
+        connection.move_to(node);
+        let result = work(&mut connection).await;
+        if self.template.borrow().current == node {
+            self.template.borrow_mut().move_to(connection.current);
+        }
+        self.idle.borrow_mut().push(connection);
+        result
+    }
+}

@@ -1,0 +1,128 @@
+//! The queue in which the contenders for a lock wait for their turn.
+//!
+//! It is only advice: exclusion rests on the lock's key alone, so a client that ignores the queue
+//! gets ahead, but never shares the lock. The queue is a list in a hidden key beside the lock's
+//! (`list.rs`), which exists only while somebody waits. Each waiter has a task that keeps it in the
+//! list (`place.rs`).
+//!
+//! The first waiter takes the lock as soon as it is free. If it stays free, that waiter is taken for
+//! dead: the next one takes the lock, and removes those that were ahead. A waiter that was only slow
+//! joins again at the end.
+
+mod list;
+mod place;
+
+use std::cell::RefCell;
+use std::future::pending;
+use std::rc::Rc;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::task::{JoinHandle, spawn_local};
+use tokio::time::{sleep, timeout};
+
+use self::place::Place;
+use super::{Connection, Watcher};
+use crate::ClientError;
+
+/// How long the first waiter has to take a free lock.
+const GRACE: Duration = Duration::from_secs(2);
+/// How much longer each further waiter lets the lock stay free, so that the first live one gets it.
+const STAGGER: Duration = Duration::from_millis(250);
+
+/// The IDs of the waiters ahead of a contender, or `None` until it has joined the queue.
+type Ahead = Option<Vec<String>>;
+
+/// How long a waiter waits for those ahead of it to act: at most twice `GRACE`.
+fn patience(ahead: &Ahead) -> Duration {
+    let further = ahead.as_ref().map_or(u32::MAX, |ids| ids.len().saturating_sub(1) as u32);
+    GRACE + STAGGER.saturating_mul(further).min(GRACE)
+}
+
+/// One contender's view of a lock's queue. Dropping it leaves the queue in the background.
+#[derive(Debug)]
+pub(super) struct Queue {
+    key: String,
+    /// It is set while this contender is in the queue, or joining it.
+    ahead: Option<watch::Receiver<Ahead>>,
+    /// The waiters that seem to be dead.
+    dead: Rc<RefCell<Vec<String>>>,
+    task: Option<JoinHandle<()>>,
+}
+
+impl Queue {
+    /// The queue of the lock at this normalized key.
+    pub fn of(lock: &str) -> Queue {
+        let (directory, name) = lock.split_at(lock.rfind('/').map_or(0, |slash| slash + 1));
+        let key = format!("{directory}_lock-queue.{name}");
+        Queue { key, ahead: None, dead: Rc::default(), task: None }
+    }
+
+    /// Whether nobody is ahead of this contender. That is also true if it may not use the queue.
+    pub async fn is_clear(&self, connection: &mut Connection) -> Result<bool, ClientError> {
+        if let Some(ahead) = &self.ahead {
+            return Ok(ahead.borrow().as_ref().is_some_and(Vec::is_empty));
+        }
+        match connection.entry(&self.key).await {
+            Err(error) if error.may_pass() => Err(error),
+            read => Ok(read.ok().flatten().is_none_or(|entry| entry.is_directory)),
+        }
+    }
+
+    /// Starts to join the queue, unless this contender is in it.
+    pub fn join(&mut self, connection: &Connection) {
+        if self.ahead.is_none() {
+            let (sender, receiver) = watch::channel(None);
+            let mut forked = connection.fork();
+            forked.follow(connection);
+            self.dead = Rc::default();
+            let place = Place::new(forked, self.key.clone(), sender, self.dead.clone());
+            (self.ahead, self.task) = (Some(receiver), Some(spawn_local(place.keep())));
+        }
+    }
+
+    /// After `join`, waits until this contender should try the lock that `lock` watches. `claim` is
+    /// its own value of the lock's key.
+    pub async fn await_turn(&mut self, lock: &mut Watcher, claim: &str) -> Result<(), ClientError> {
+        let receiver = self.ahead.as_mut().expect("the contender has joined");
+        loop {
+            let ahead = receiver.borrow_and_update().clone();
+            let holder = lock.entries().next().map(|entry| entry.value.clone());
+            let is_free = holder.is_none();
+            // A contender that gives up beside a free lock removes the first waiter. Otherwise a dead
+            // one would block for ever all clients that wait for less than `GRACE` at a time.
+            let first = ahead.iter().flatten().next().filter(|_| is_free);
+            self.dead.replace(first.cloned().into_iter().collect());
+            if holder.as_deref() == Some(claim) || is_free && ahead == Some(Vec::new()) {
+                return Ok(());
+            }
+            let moved = async {
+                if receiver.changed().await.is_err() {
+                    pending().await
+                }
+            };
+            tokio::select! {
+                change = lock.next() => drop(change?),
+                () = moved => {}
+                () = sleep(patience(&ahead)), if is_free => {
+                    self.dead.replace(ahead.unwrap_or_default());
+                    return Ok(());
+                }
+            }
+        }
+    }
+
+    /// Starts to leave the queue, if this contender is in it.
+    pub fn leave(&mut self) {
+        self.ahead = None;
+    }
+
+    /// Leaves the queue and waits for that, so that the process can exit without delaying others.
+    pub async fn close(mut self) {
+        self.leave();
+        if let Some(task) = self.task {
+            // An entry that stays behind only counts as a dead waiter.
+            let _ = timeout(GRACE, task).await;
+        }
+    }
+}
