@@ -411,13 +411,23 @@ campaign_python-etcd3() {
   run_isolated etcd_api/python_etcd3.py "$(absolute "$CAMPAIGN_VENV")/etcd3-0.12.0"
 }
 
-# 20 seeded command sequences get the same replies from Redis and from three nodes
+# 20 seeded command sequences get the same replies from Redis or Valkey and from three nodes
 #
 #   bin/campaign redis-differential [--first 1] [--seeds 20]
 #
-# Runs every seed on embedded acceptors and on Redis acceptors. Needs root or sudo.
+# Runs every seed on embedded acceptors and on Redis acceptors. The system's Redis 7 is the reference
+# for the older commands. Redis 8.8 is that for DELEX, DIGEST, INCREX and the conditions of SET, and
+# Valkey 9.1 for DELIFEQ and SET with IFEQ.
+#
+# Needs root or sudo. The first run needs micromamba, to install those two from conda-forge into
+# KUBE_PREFIX-redis and KUBE_PREFIX-valkey (default: ~/.cache/kube-redis and ~/.cache/kube-valkey).
 campaign_redis-differential() {
-  run_isolated redis_api/differential.py "$@"
+  # Both packages have a program named redis-server, so they cannot share a prefix.
+  prefix=$(absolute "${KUBE_PREFIX:-$HOME/.cache/kube}")
+  KUBE_PREFIX=$prefix-redis install_from_conda redis-server:redis-server=8.8
+  redis=$kube_bin/redis-server
+  KUBE_PREFIX=$prefix-valkey install_from_conda valkey-server:valkey-server=9.1
+  run_isolated redis_api/differential.py "$redis" "$kube_bin/valkey-server" "$@"
 }
 
 # Five members with TLS get 1% of a core for 15 s, and must serve soon after they get 8%

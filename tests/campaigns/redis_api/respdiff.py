@@ -1,6 +1,10 @@
-"""Seeded differential test of a single-key Redis-protocol server against Redis 7.
+"""Seeded differential test of a single-key Redis-protocol server against Redis or Valkey.
 
 usage: respdiff.py REFERENCE_HOST:PORT CANDIDATE_HOST:PORT[,HOST:PORT...] [--seed N]
+                   [--newer redis-8.8|valkey-9.1]
+
+By default it sends the commands of Redis 7. With --newer, it sends the later lock and counter
+commands of that reference instead, and checks that the candidate rejects the forms that it omits.
 
 Several candidate addresses are nodes of one store; commands move between them. Errors are
 compared by their first word, TTLs with a tolerance, everything else exactly, type included.
@@ -11,12 +15,14 @@ Prints "N of M" last. Exit 0: all agree; 1: some differ; 2: bad usage or a serve
 import argparse
 import functools
 import hashlib
+import itertools
 import operator
 import os
 import random
 import socket
 import sys
 import time
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, BinaryIO
 
@@ -408,46 +414,60 @@ def unit(rng: random.Random, key: bytes) -> list[Step]:
             )
         ]
     if rng.random() < 0.4:
-        steps += [(["GET", key], None), (["PTTL", key], "ms")]
+        steps += state_of(key)
     return steps
 
 
-def differential(
-    score: Score,
-    rng: random.Random,
-    reference: str,
-    candidates: list[str],
-    protocol: int,
-    pipelined: bool,
-    used: set[bytes],
-) -> None:
-    label = f"RESP{protocol}{' pipelined' * pipelined}"
-    keys = [key.replace(b"#", TAG + b"%d%d" % (protocol, pipelined)) for key in KEYS] + [b""]
-    used.update(keys)
-    ours, theirs = (
-        Connection(reference, protocol),
-        [Connection(each, protocol) for each in candidates],
-    )
-    slowest = 0
+class Pair:
+    """Sends the same commands to the reference and to a random candidate, and scores the replies."""
 
-    def run(steps: list[Step]) -> None:
-        nonlocal slowest
-        node, cut = rng.choice(theirs), rng.random() if rng.random() < 0.1 else None
-        for batch in [steps] if pipelined else [[step] for step in steps]:
+    def __init__(
+        self,
+        score: Score,
+        rng: random.Random,
+        reference: str,
+        candidates: list[str],
+        protocol: int,
+        pipelined: bool,
+    ) -> None:
+        self.score, self.rng, self.pipelined = score, rng, pipelined
+        self.label = f"RESP{protocol}{' pipelined' * pipelined}"
+        self.tag = TAG + b"%d%d" % (protocol, pipelined)
+        self.reference = Connection(reference, protocol)
+        self.nodes = [Connection(each, protocol) for each in candidates]
+        self.slowest = 0.0
+
+    def run(self, steps: list[Step]) -> None:
+        rng = self.rng
+        node, cut = rng.choice(self.nodes), rng.random() if rng.random() < 0.1 else None
+        for batch in [steps] if self.pipelined else [[step] for step in steps]:
             commands, began = [command for command, _ in batch], now()
-            replies = zip(batch, ours.many(commands), node.many(commands, cut))
-            slowest = max(slowest, now() - began)
+            replies = zip(batch, self.reference.many(commands), node.many(commands, cut))
+            self.slowest = max(self.slowest, now() - began)
             for (command, shape), wanted, got in replies:
-                score.check(
-                    same(wanted, got, shape, 2000 + 2000 * slowest),
-                    f"{label} {node.address} {short(command)}: {short(got)}, not {short(wanted)}",
+                self.score.check(
+                    same(wanted, got, shape, 2000 + 2000 * self.slowest),
+                    f"{self.label} {node.address} {short(command)}: {short(got)}, not {short(wanted)}",
                 )
 
+    def close(self) -> None:
+        for connection in [self.reference, *self.nodes]:
+            connection.close()
+
+
+def state_of(key: bytes) -> list[Step]:
+    return [(["GET", key], None), (["PTTL", key], "ms")]
+
+
+def differential(pair: Pair, used: set[bytes]) -> None:
+    rng, run, pipelined = pair.rng, pair.run, pair.pipelined
+    keys = [key.replace(b"#", pair.tag) for key in KEYS] + [b""]
+    used.update(keys)
     run([(["SET", key, number], None) for number, key in enumerate(keys)])
     run([(["GET", key], None) for key in keys])
     for source, shape in SCRIPTS:  # each script at least once on an absent and a held key
         call = (["EVAL", source, 1, keys[0], "7", 600000], shape)
-        look = [(["GET", keys[0]], None), (["PTTL", keys[0]], "ms")]
+        look = state_of(keys[0])
         run(
             [(["DEL", keys[0]], None), call]
             + look
@@ -467,9 +487,169 @@ def differential(
                 [],
             )
         )
-    run([step for key in keys for step in ((["GET", key], None), (["PTTL", key], "ms"))])
-    for connection in [ours] + theirs:
-        connection.close()
+    run([step for key in keys for step in state_of(key)])
+
+
+# XXH3 has a separate algorithm for each of these lengths. The digest of the last value starts with 0.
+DIGESTED = [*VALUES, *(b"d" * length for length in (3, 4, 8, 9, 16, 17, 128, 129, 240, 241)), b"z6"]
+COUNTS = [0, 1, 7, -3, 10, 2**63 - 2, 2**63 - 1, -(2**63), 1 - 2**63]
+BAD_COUNTS = [2**63, -(2**63) - 1, "+1", "01", "1.5", "x", ""]
+# Each runs the command in ARGV on its key. The last two show the reply's type in Lua.
+CALLERS = [
+    "return redis.call(ARGV[1], KEYS[1], unpack(ARGV, 2))",
+    "return redis.pcall(ARGV[1], KEYS[1], unpack(ARGV, 2))",
+    "local r = redis.call(ARGV[1], KEYS[1], unpack(ARGV, 2)) return {type(r), r == false}",
+    "return {type(redis.pcall(ARGV[1], KEYS[1], unpack(ARGV, 2))), redis.call('get', KEYS[1])}",
+]
+
+
+class ValkeyCommands:
+    """Draws SET with IFEQ, and DELIFEQ, for a key that probably holds `held`."""
+
+    # The candidate rejects these on purpose, whatever the reference does.
+    rejected: tuple[list[Any], ...] = ()
+
+    def __init__(self, pair: Pair) -> None:
+        self.rng = pair.rng
+
+    def draw(self, key: bytes, held: bytes) -> list[Any]:
+        name, *rest = self.rng.choice(self.makers())(held)
+        words = [self.rng.choice([name, name.lower()]), key, *rest]
+        return words[:1] if self.rng.random() < 0.01 else words
+
+    def makers(self) -> list[Callable[[bytes], list[Any]]]:
+        return [self.set, self.delete]
+
+    def value(self, held: bytes) -> bytes:
+        return held if self.rng.random() < 0.6 else self.rng.choice(VALUES)
+
+    def condition(self, held: bytes) -> list[Any]:
+        return [self.rng.choice(["IFEQ", "ifeq"]), self.value(held)]
+
+    def expiry(self) -> list[Any]:
+        rng = self.rng
+        name, seconds = rng.choice(["EX", "PX", "px", "EXAT", "PXAT"]), rng.choice(SECONDS)
+        if name.endswith("AT"):
+            seconds = 1 if rng.random() < 0.2 else int(time.time()) + seconds
+        if rng.random() < 0.1:
+            # The largest number is a valid Unix time in milliseconds, but no valid TTL.
+            return [name, rng.choice(BAD_TTLS[:-1] if name == "PXAT" else BAD_TTLS)]
+        return [name, seconds * (1 if name.startswith("E") else 1000)]
+
+    def shuffled(self, options: list[list[Any]], mistakes: list[list[Any]]) -> list[Any]:
+        """The words of the options in a random order, now and then with a mistake at the end."""
+        self.rng.shuffle(options)
+        mistake = self.rng.choice(mistakes) if self.rng.random() < 0.12 else []
+        return [word for option in options for word in option] + mistake
+
+    def set(self, held: bytes) -> list[Any]:
+        rng = self.rng
+        expiry = rng.choice([[], ["KEEPTTL"], self.expiry(), self.expiry()])
+        options = [self.condition(held), rng.choice([[], ["GET"]]), expiry]
+        return ["SET", self.value(held), *self.shuffled(options, self.set_mistakes(held))]
+
+    def set_mistakes(self, held: bytes) -> list[list[Any]]:
+        return [["IFEQ"], ["NOPE"], ["PX"], ["KEEPTTL", "EX", 600], ["NX"], ["XX"], ["IFEQ", held]]
+
+    def delete(self, held: bytes) -> list[Any]:
+        return ["DELIFEQ", *self.rng.choice([[self.value(held)]] * 8 + [[], [held, held]])]
+
+
+class Redis8Commands(ValkeyCommands):
+    """Draws SET and DELEX with each condition, DIGEST and INCREX."""
+
+    rejected = (
+        ["INCREX", "BYFLOAT", "1.5"],
+        ["SET", "x", "IFEQ", 7, "NX"],
+        ["SET", "x", "XX", "IFEQ", 7],
+        ["SET", "x", "IFNE", 8, "XX"],
+        ["SET", "x", "NX", "IFDNE", "0" * 16],
+        ["SET", "x", "IFEQ", 7, "IFEQ", 7],
+        ["SET", "x", "IFEQ", 7, "IFNE", 8],
+        # Redis sends two replies to this.
+        ["SET", "x", "IFDEQ", "short", "GET"],
+    )
+
+    def __init__(self, pair: Pair) -> None:
+        super().__init__(pair)
+        self.reference, self.scratch = pair.reference, pair.tag + b":digest"
+
+    def makers(self) -> list[Callable[[bytes], list[Any]]]:
+        return [self.set, self.set, self.delete, self.delete, self.digest, *[self.increment] * 4]
+
+    def condition(self, held: bytes) -> list[Any]:
+        rng, value = self.rng, self.value(held)
+        name = rng.choice(["IFEQ", "IFNE", "IFDEQ", "IFDNE"])
+        if name.startswith("IFD"):
+            key = self.scratch
+            digest = self.reference.many([["SET", key, value], ["DIGEST", key], ["DEL", key]])[1][1]
+            value = rng.choice([digest] * 6 + [digest.upper(), b"z" * 16, digest[1:], digest + b"0", b""])
+        return [rng.choice([name, name.lower()]), value]
+
+    def set(self, held: bytes) -> list[Any]:
+        words = super().set(held)
+        has_bad_digest = any(
+            str(name).upper().startswith("IFD") and len(operand) != 16
+            for name, operand in itertools.pairwise(words)
+        )
+        return [word for word in words if word != "GET" or not has_bad_digest]
+
+    def set_mistakes(self, held: bytes) -> list[list[Any]]:
+        return [["IFEQ"], ["IFDNE"], ["NOPE"], ["PX"], ["KEEPTTL", "EX", 600]]
+
+    def delete(self, held: bytes) -> list[Any]:
+        good = self.condition(held)
+        return ["DELEX", *self.rng.choice([good] * 12 + [[], good[:1], ["NOPE", held], good + good])]
+
+    def digest(self, held: bytes) -> list[Any]:
+        return ["DIGEST", *[held] * (self.rng.random() < 0.1)]
+
+    def increment(self, _: bytes) -> list[Any]:
+        rng = self.rng
+        low, high = sorted(rng.choices(COUNTS, k=2), reverse=rng.random() < 0.1)
+        numbers = {"BYINT": rng.choice(COUNTS), "LBOUND": low, "UBOUND": high}
+        options = [
+            [rng.choice([name, name.lower()]), rng.choice(BAD_COUNTS) if rng.random() < 0.04 else number]
+            for name, number in numbers.items()
+            if rng.random() < 0.5
+        ]
+        options.append(rng.choice([[], ["SATURATE"]]))
+        options += rng.choice([[], [["PERSIST"]], [self.expiry()], [self.expiry(), ["ENX"]]])
+        mistakes = [["NOPE"], ["BYINT"], ["EX"], ["KEEPTTL"], ["PERSIST"], ["ENX"], ["EX", 600], *options]
+        return ["INCREX", *self.shuffled(options, mistakes)]
+
+
+NEWER_COMMANDS = {"redis-8.8": Redis8Commands, "valkey-9.1": ValkeyCommands}
+
+
+def newer_unit(commands: ValkeyCommands, key: bytes) -> list[Step]:
+    """Sets or deletes the key, runs newer commands alone, in scripts or in MULTI, and reads the key."""
+    rng = commands.rng
+    held = raw(rng.choice(rng.choice([COUNTS, COUNTS, DIGESTED])))
+    first = rng.choice([["DEL", key], *[["SET", key, held], ["SET", key, held, "EX", 7200]] * 2])
+    body = [commands.draw(key, held) for _ in range(rng.choice([1, 1, 2, 3]))]
+    place = rng.choice(["alone", "alone", "script", "transaction"])
+    if place == "script":
+        body = [["EVAL", rng.choice(CALLERS), 1, key, words[0], *words[2:]] for words in body]
+    elif place == "transaction":
+        body = [["MULTI"], *body, ["EXEC"]]
+    return [(command, None) for command in [first, *body]] + state_of(key)
+
+
+def newer_differential(pair: Pair, commands: ValkeyCommands, used: set[bytes]) -> None:
+    keys = [pair.tag + b":newer%d" % number for number in range(3)]
+    used.update(keys)
+    rng, key = pair.rng, keys[0]
+    for _ in range(30 if pair.pipelined else 120):
+        units = rng.randint(2, 8) if pair.pipelined else 1
+        pair.run([step for _ in range(units) for step in newer_unit(commands, rng.choice(keys))])
+    if isinstance(commands, Redis8Commands):
+        for value in DIGESTED:
+            pair.run([(["SET", key, value], None), (["DIGEST", key], None)])
+    for name, *rest in commands.rejected:
+        got = pair.nodes[0].many([["SET", key, 7], [name, key, *rest], ["GET", key]])[1:]
+        is_rejected = got[0][0] == "-" and got[1] == ("$", b"7")
+        pair.score.check(is_rejected, f"{pair.label} {[name, key, *rest]} is not rejected: {short(got)}")
 
 
 def fields(reply: Reply) -> dict[bytes, Reply]:
@@ -646,6 +826,7 @@ def main() -> int:
     parser.add_argument("reference")
     parser.add_argument("candidates")
     parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--newer", choices=NEWER_COMMANDS)
     options = parser.parse_args()
     reference, candidates = options.reference, options.candidates.split(",")
     if reference in candidates:
@@ -658,13 +839,18 @@ def main() -> int:
             return 2
     score, rng, used = Score(), random.Random(options.seed), set()
     try:
-        for address in candidates:
-            handshake(score, reference, address)
-        for protocol in (2, 3):
-            for pipelined in (False, True):
-                differential(score, rng, reference, candidates, protocol, pipelined, used)
-        refusals(score, reference, candidates[0], used)
-        timed(score, reference, candidates, used)
+        for protocol, pipelined in itertools.product((2, 3), (False, True)):
+            pair = Pair(score, rng, reference, candidates, protocol, pipelined)
+            if options.newer:
+                newer_differential(pair, NEWER_COMMANDS[options.newer](pair), used)
+            else:
+                differential(pair, used)
+            pair.close()
+        if not options.newer:
+            for address in candidates:
+                handshake(score, reference, address)
+            refusals(score, reference, candidates[0], used)
+            timed(score, reference, candidates, used)
         for address in (reference, candidates[0]):
             Connection(address).many([["DEL", key] for key in used])
     except OSError as error:
