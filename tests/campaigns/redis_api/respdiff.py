@@ -140,6 +140,13 @@ def same(wanted: Reply, got: Reply, shape: Shape = None, slack_ms: float = 0) ->
     return a == b
 
 
+def saturated(wanted: Reply, got: Reply) -> Reply:
+    """Allows the manual's difference: on x86, Redis turns a script's 2^63 into the lowest integer."""
+    if isinstance(wanted[1], list) and isinstance(got[1], list) and len(wanted[1]) == len(got[1]):
+        return wanted[0], list(map(saturated, wanted[1], got[1]))
+    return got if (wanted, got) == ((":", -(2**63)), (":", 2**63 - 1)) else wanted
+
+
 def short(thing: object) -> str:
     text = repr(thing)
     return text if len(text) < 220 else text[:150] + " ... " + text[-60:]
@@ -445,6 +452,8 @@ class Pair:
             replies = zip(batch, self.reference.many(commands), node.many(commands, cut))
             self.slowest = max(self.slowest, now() - began)
             for (command, shape), wanted, got in replies:
+                if command[0] in ("EVAL", "EVALSHA"):
+                    wanted = saturated(wanted, got)
                 self.score.check(
                     same(wanted, got, shape, 2000 + 2000 * self.slowest),
                     f"{self.label} {node.address} {short(command)}: {short(got)}, not {short(wanted)}",
