@@ -160,6 +160,8 @@ pub async fn step(
             (Action::Release, Reply::Integer(1)) => lock.releases += 1,
             (_, reply) => return Err(format!("no Redis replies {reply:?} to {action:?}")),
         }
+        // Only the release of a `Reacquire` is left.
+        lock.releases += u64::from(replies == [Reply::Integer(1)]);
         if lock.clients[client].value.is_none() {
             return Ok(());
         }
