@@ -74,7 +74,7 @@ struct Waiting<'a>(&'a mut Lock);
 
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
-        self.0.queue.leave();
+        self.0.queue.leave(&self.0.reader);
     }
 }
 
@@ -188,7 +188,7 @@ impl Lock {
                 Ok(Written::Done { after, .. }) => {
                     let lease = Lease::new(after.created_index, sent, self.ttl);
                     if let Some(lease) = self.start_renewal(lease).await {
-                        self.queue.leave();
+                        self.queue.leave(&self.writer);
                         return Ok(Some(lease));
                     }
                     // Too little of the lease is left to start work.
@@ -255,7 +255,7 @@ impl Lock {
     /// After an error the key is left to expire.
     pub async fn release(mut self) -> Result<bool, ClientError> {
         self.lease_keeper = LeaseKeeper::default();
-        self.queue.leave();
+        self.queue.leave(&self.reader);
         let released = self.give_up_key().await;
         self.queue.close().await;
         released

@@ -29,3 +29,20 @@ impl Pool {
         result
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+    use std::time::Duration;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn no_two_requests_share_an_id() {
+        let pool = Pool::new(Connection::new("http://node", Duration::from_secs(1)));
+        let next_id = async |connection: &mut Connection| connection.numbering.next();
+        let both = async |outer: &mut Connection| [next_id(outer).await, pool.lend(next_id).await];
+        let ids = [pool.lend(both).await, pool.lend(both).await].concat();
+        assert_eq!(BTreeSet::from_iter(&ids).len(), 4, "{ids:?}");
+    }
+}

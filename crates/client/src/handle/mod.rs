@@ -28,7 +28,7 @@ type Job = Box<dyn FnOnce(Rc<Pool>) -> LocalBoxFuture<'static, ()> + Send>;
 
 /// A client for keys, watches and locks that any number of tasks and threads can share.
 ///
-/// Its methods are those of [`Connection`], and must be called within a tokio runtime of any kind.
+/// Its methods are those of [`Connection`], and must be called within a tokio runtime with timers.
 /// Up to 64 requests run at once, and further ones wait before their timeout begins. A write may
 /// take effect even if its future is dropped.
 ///

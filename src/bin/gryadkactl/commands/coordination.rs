@@ -84,7 +84,7 @@ EXIT CODES:
 pub struct Lock {
     #[structopt(flatten)]
     contender: Contender,
-    /// Keep the lock for at least this long, even if the command ends sooner
+    /// Keep the lock for at least this long, even if COMMAND ends sooner
     #[structopt(long, value_name = "TIME", requires = "COMMAND", parse(try_from_str = parse_wait))]
     hold_at_least: Option<Duration>,
     /// The command (default: print the token and hold the lock until interrupted)

@@ -201,3 +201,20 @@ async fn a_free_lock_costs_one_read_of_the_queue() {
         assert!(!proxy.writes().concat().contains("queue"));
     }
 }
+
+#[actix::test]
+async fn a_waiter_leaves_the_queue_through_the_node_that_gave_it_the_lock() {
+    let cluster = Cluster::start(Protocol::Caspaxos, 1);
+    write_queue(&cluster, "dead");
+    let (host, judge): (_, Judge) = (cluster.host(0), Arc::new(Mutex::new(|_: &[u8]| true)));
+    let failing =
+        Fake::on_a_thread(move |request| match request.starts_with("PUT /v2/keys/jobs/l?") {
+            true => Behaviour::CloseInsteadOfAnswer,
+            false => Behaviour::Forward { host: host.clone(), judge: judge.clone() },
+        });
+    let store = Connection::new(failing.url(), TIMEOUT).with_other(&cluster.url(0));
+    let mut lock = store.lock("jobs/l", "", TTL);
+    lock.acquire().await.unwrap();
+    assert_eq!(lock.release().await, Ok(true));
+    assert!(!failing.writes().concat().contains("DELETE"), "{:?}", failing.writes());
+}

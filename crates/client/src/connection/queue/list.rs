@@ -14,6 +14,17 @@ pub(super) fn joining(id: &str) -> String {
     format!("{GAP} {id}")
 }
 
+/// The list with the waiter `id` ahead of all who have joined since it read the list `seen`. A distant
+/// waiter's write lands late, and would otherwise put it behind nearer ones that came after it.
+pub(super) fn backdated(list: &str, id: &str, seen: &str) -> String {
+    let mut words = Vec::from_iter(list.split_whitespace());
+    if !list.starts_with(GAP) && !seen.starts_with(GAP) {
+        let seen = HashSet::<_>::from_iter(seen.split_whitespace());
+        words.insert(words.iter().rposition(|word| seen.contains(word)).map_or(0, |at| at + 1), id);
+    }
+    words.join(" ")
+}
+
 /// What one waiter sees in the list.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Position<'a> {
@@ -66,6 +77,20 @@ mod tests {
         assert_eq!(list, "a b c d");
         assert_eq!(position(&list, "c"), Position::Behind(vec!["a", "b"]));
         assert_eq!(position(&list, "e"), Position::Missing);
+    }
+
+    #[test]
+    fn a_waiter_passes_only_those_that_joined_after_it_had_looked() {
+        for (list, seen, expected) in [
+            ("b c", "a b", "b me c"),
+            ("c", "a b", "me c"),
+            ("c", "", "me c"),
+            ("a b", "a b", "a b me"),
+            ("a b c", "* b", "a b c me"),
+            ("* c", "a b", "* c me"),
+        ] {
+            assert_eq!(filled(&joining("me"), &backdated(list, "me", seen)), expected);
+        }
     }
 
     #[test]

@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, spawn_local};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use self::place::Place;
 use super::{Connection, Watcher};
@@ -39,14 +39,24 @@ fn patience(ahead: &Ahead) -> Duration {
     GRACE + STAGGER.saturating_mul(further).min(GRACE)
 }
 
+/// What a contender tells its task about leaving the queue.
+#[derive(Debug, Default)]
+struct Departure {
+    /// The waiters that seem to be dead, and are removed too.
+    dead: Vec<String>,
+    /// The node that the contender uses now. The task's own may have frozen while it was idle.
+    node: Option<usize>,
+}
+
 /// One contender's view of a lock's queue. Dropping it leaves the queue in the background.
 #[derive(Debug)]
 pub(super) struct Queue {
     key: String,
+    /// The list as `is_clear` has just read it.
+    seen: Option<String>,
     /// It is set while this contender is in the queue, or joining it.
     ahead: Option<watch::Receiver<Ahead>>,
-    /// The waiters that seem to be dead.
-    dead: Rc<RefCell<Vec<String>>>,
+    departure: Rc<RefCell<Departure>>,
     task: Option<JoinHandle<()>>,
 }
 
@@ -55,18 +65,19 @@ impl Queue {
     pub fn of(lock: &str) -> Queue {
         let (directory, name) = lock.split_at(lock.rfind('/').map_or(0, |slash| slash + 1));
         let key = format!("{directory}_lock-queue.{name}");
-        Queue { key, ahead: None, dead: Rc::default(), task: None }
+        Queue { key, seen: None, ahead: None, departure: Rc::default(), task: None }
     }
 
     /// Whether nobody is ahead of this contender. That is also true if it may not use the queue.
-    pub async fn is_clear(&self, connection: &mut Connection) -> Result<bool, ClientError> {
+    pub async fn is_clear(&mut self, connection: &mut Connection) -> Result<bool, ClientError> {
         if let Some(ahead) = &self.ahead {
             return Ok(ahead.borrow().as_ref().is_some_and(Vec::is_empty));
         }
-        match connection.entry(&self.key).await {
-            Err(error) if error.may_pass() => Err(error),
-            read => Ok(read.ok().flatten().is_none_or(|entry| entry.is_directory)),
-        }
+        let list = match connection.entry(&self.key).await {
+            Err(error) if error.may_pass() => return Err(error),
+            read => read.ok().flatten().map_or_default(|entry| entry.value),
+        };
+        Ok(self.seen.insert(list).is_empty())
     }
 
     /// Starts to join the queue, unless this contender is in it.
@@ -75,8 +86,14 @@ impl Queue {
             let (sender, receiver) = watch::channel(None);
             let mut forked = connection.fork();
             forked.follow(connection);
-            self.dead = Rc::default();
-            let place = Place::new(forked, self.key.clone(), sender, self.dead.clone());
+            self.departure = Rc::default();
+            let place = Place::new(
+                forked,
+                self.key.clone(),
+                self.seen.take(),
+                sender,
+                self.departure.clone(),
+            );
             (self.ahead, self.task) = (Some(receiver), Some(spawn_local(place.keep())));
         }
     }
@@ -85,6 +102,7 @@ impl Queue {
     /// its own value of the lock's key.
     pub async fn await_turn(&mut self, lock: &mut Watcher, claim: &str) -> Result<(), ClientError> {
         let receiver = self.ahead.as_mut().expect("the contender has joined");
+        let mut quiet_since = Instant::now();
         loop {
             let ahead = receiver.borrow_and_update().clone();
             let holder = lock.entries().next().map(|entry| entry.value.clone());
@@ -92,7 +110,7 @@ impl Queue {
             // A contender that gives up beside a free lock removes the first waiter. Otherwise a dead
             // one would block for ever all clients that wait for less than `GRACE` at a time.
             let first = ahead.iter().flatten().next().filter(|_| is_free);
-            self.dead.replace(first.cloned().into_iter().collect());
+            self.departure.borrow_mut().dead = first.cloned().into_iter().collect();
             if holder.as_deref() == Some(claim) || is_free && ahead == Some(Vec::new()) {
                 return Ok(());
             }
@@ -102,24 +120,26 @@ impl Queue {
                 }
             };
             tokio::select! {
-                change = lock.next() => drop(change?),
-                () = moved => {}
-                () = sleep(patience(&ahead)), if is_free => {
-                    self.dead.replace(ahead.unwrap_or_default());
+                change = lock.next() => quiet_since = change.map(|_| Instant::now())?,
+                // This contender's own arrival says nothing about those ahead of it.
+                () = moved => quiet_since = ahead.map_or(quiet_since, |_| Instant::now()),
+                () = sleep_until(quiet_since + patience(&ahead)), if is_free => {
+                    self.departure.borrow_mut().dead = ahead.unwrap_or_default();
                     return Ok(());
                 }
             }
         }
     }
 
-    /// Starts to leave the queue, if this contender is in it.
-    pub fn leave(&mut self) {
-        self.ahead = None;
+    /// Starts to leave the queue through the node of `connection`, if this contender is in it.
+    pub fn leave(&mut self, connection: &Connection) {
+        if self.ahead.take().is_some() {
+            self.departure.borrow_mut().node = Some(connection.current);
+        }
     }
 
-    /// Leaves the queue and waits for that, so that the process can exit without delaying others.
-    pub async fn close(mut self) {
-        self.leave();
+    /// Waits for `leave` to finish, so that the process can exit without delaying others.
+    pub async fn close(self) {
         if let Some(task) = self.task {
             // An entry that stays behind only counts as a dead waiter.
             let _ = timeout(GRACE, task).await;

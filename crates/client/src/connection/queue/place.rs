@@ -9,7 +9,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::list::{self, Position};
-use super::{Ahead, patience};
+use super::{Ahead, Departure, patience};
 use crate::connection::backoff::Outage;
 use crate::{ClientError, Connection, Expected, Watcher, Written};
 
@@ -27,6 +27,8 @@ pub(super) struct Place {
     /// The list and its modified index, as last seen. The list is empty if the key is absent.
     list: String,
     index: u64,
+    /// The list that the contender read when it arrived, until this waiter has first joined.
+    seen: Option<String>,
     /// What this waiter would put in a gap: the list that it has overwritten, or else the last one
     /// that it has seen whole.
     earlier: String,
@@ -35,16 +37,16 @@ pub(super) struct Place {
     gap_times: HashMap<String, Duration>,
     /// The waiter leaves once this has no receiver.
     ahead: watch::Sender<Ahead>,
-    /// The waiters that it removes when it leaves.
-    dead: Rc<RefCell<Vec<String>>>,
+    departure: Rc<RefCell<Departure>>,
 }
 
 impl Place {
     pub fn new(
         connection: Connection,
         key: String,
+        seen: Option<String>,
         ahead: watch::Sender<Ahead>,
-        dead: Rc<RefCell<Vec<String>>>,
+        departure: Rc<RefCell<Departure>>,
     ) -> Place {
         let id = format!("{:016x}", rand::random::<u64>());
         let (list, earlier, gap_times) = Default::default();
@@ -54,11 +56,12 @@ impl Place {
             id,
             list,
             index: 0,
+            seen,
             earlier,
             watcher: None,
             gap_times,
             ahead,
-            dead,
+            departure,
         }
     }
 
@@ -88,6 +91,9 @@ impl Place {
 
     /// Acts once on the list as last seen. Returns whether the waiter has left.
     async fn step(&mut self, follows_error: bool) -> Result<bool, ClientError> {
+        if let Some(node) = self.departure.borrow_mut().node.take() {
+            self.connection.move_to(node);
+        }
         // The failed request may have taken effect.
         if follows_error {
             self.read().await?;
@@ -102,7 +108,7 @@ impl Place {
             (Position::OwnGap, _) => self.rewrite().await?,
             (Position::GapOf(maker), _) => self.await_filling(maker.to_owned()).await?,
             (Position::Behind(_), true) => {
-                let rest = list::without(&self.list, &self.id, &self.dead.borrow());
+                let rest = list::without(&self.list, &self.id, &self.departure.borrow().dead);
                 self.replace(rest).await?;
             }
             (Position::Behind(ids), false) => {
@@ -126,6 +132,9 @@ impl Place {
         match self.connection.set_with_ttl(&self.key, &list, TTL).await? {
             Written::Done { before, after } => {
                 self.earlier = before.map_or_default(|node| node.value);
+                if let Some(seen) = self.seen.take() {
+                    self.earlier = list::backdated(&self.earlier, &self.id, &seen);
+                }
                 (self.list, self.index) = (list, after.modified_index);
                 Ok(())
             }
