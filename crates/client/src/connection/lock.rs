@@ -69,7 +69,7 @@ pub struct Lock {
     has_turn: bool,
 }
 
-/// Takes a contender out of the queue when its wait ends, even by cancellation.
+/// Takes a contender out of the queue when its wait fails or is canceled.
 struct Waiting<'a>(&'a mut Lock);
 
 impl Drop for Waiting<'_> {
@@ -114,6 +114,8 @@ impl Lock {
         let waiting = Waiting(self);
         loop {
             if let Some(lease) = waiting.0.try_acquire_in_turn().await? {
+                // The holder leaves the queue in its own time.
+                std::mem::forget(waiting);
                 return Ok(lease);
             }
             waiting.0.wait_for_turn().await?;
@@ -128,6 +130,16 @@ impl Lock {
             return Ok(None);
         }
         self.claim_key(has_turn).await
+    }
+
+    /// Reads the queue, and joins it if others are waiting. Those who arrive later then come after
+    /// this contender, however long it takes to call [`Lock::try_acquire_in_turn`].
+    #[doc(hidden)]
+    pub async fn arrive(&mut self) -> Result<(), ClientError> {
+        if !self.queue.is_clear(&mut self.reader).await? {
+            self.join_queue();
+        }
+        Ok(())
     }
 
     /// Joins the queue in the background. The contender stays in it until it has the lock.
@@ -188,7 +200,7 @@ impl Lock {
                 Ok(Written::Done { after, .. }) => {
                     let lease = Lease::new(after.created_index, sent, self.ttl);
                     if let Some(lease) = self.start_renewal(lease).await {
-                        self.queue.leave(&self.writer);
+                        self.queue.leave_soon(&self.writer);
                         return Ok(Some(lease));
                     }
                     // Too little of the lease is left to start work.

@@ -6,7 +6,7 @@
 //! and supplies the fencing token. A contender never waits for one lock while it holds the other,
 //! so it cannot deadlock with a script that nests them in either order.
 //!
-//! Each lock has a queue. A contender joins both when it starts to wait, so that a later client that
+//! Each lock has a queue. A contender joins both as early as it can, so that a later client that
 //! knows only one of them does not pass it. If its turn comes first in v3, it waits for its turn in
 //! v2, and then queues in v3 again.
 
@@ -86,8 +86,10 @@ impl<'a> NamedLock<'a> {
     /// Takes the v3 lock and then the v2 lock. Returns false if another client holds either.
     async fn take_both(&mut self, attempt: Attempt) -> Result<bool, KeyError> {
         let waits = attempt == Attempt::Waiting;
-        if let Some(v2) = self.v2.as_mut().filter(|_| waits) {
-            v2.join_queue();
+        match (&mut self.v2, attempt) {
+            (Some(v2), Attempt::InTurn) => v2.arrive().await?,
+            (Some(v2), Attempt::Waiting) => v2.join_queue(),
+            (None, _) | (_, Attempt::Once) => {}
         }
         while self.take_v3(waits).await? {
             let Some(v2) = &mut self.v2 else { return Ok(true) };

@@ -17,9 +17,10 @@ use std::future::pending;
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures::FutureExt;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, spawn_local};
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use self::place::Place;
 use super::{Connection, Watcher};
@@ -29,6 +30,9 @@ use crate::ClientError;
 const GRACE: Duration = Duration::from_secs(2);
 /// How much longer each further waiter lets the lock stay free, so that the first live one gets it.
 const STAGGER: Duration = Duration::from_millis(250);
+/// How long a new holder stays first in the list. The previous holder often joins again just then,
+/// and if it is distant, a competing write would cost it several round trips and its next turn.
+const STAY: Duration = Duration::from_secs(1);
 
 /// The IDs of the waiters ahead of a contender, or `None` until it has joined the queue.
 type Ahead = Option<Vec<String>>;
@@ -52,12 +56,14 @@ struct Departure {
 #[derive(Debug)]
 pub(super) struct Queue {
     key: String,
-    /// The list as `is_clear` has just read it.
+    /// The list as this contender found it on arrival, until it joins or leaves.
     seen: Option<String>,
     /// It is set while this contender is in the queue, or joining it.
     ahead: Option<watch::Receiver<Ahead>>,
     departure: Rc<RefCell<Departure>>,
     task: Option<JoinHandle<()>>,
+    /// The task that keeps a new holder in the queue.
+    stay: Option<JoinHandle<()>>,
 }
 
 impl Queue {
@@ -65,7 +71,7 @@ impl Queue {
     pub fn of(lock: &str) -> Queue {
         let (directory, name) = lock.split_at(lock.rfind('/').map_or(0, |slash| slash + 1));
         let key = format!("{directory}_lock-queue.{name}");
-        Queue { key, seen: None, ahead: None, departure: Rc::default(), task: None }
+        Queue { key, seen: None, ahead: None, departure: Rc::default(), task: None, stay: None }
     }
 
     /// Whether nobody is ahead of this contender. That is also true if it may not use the queue.
@@ -73,11 +79,13 @@ impl Queue {
         if let Some(ahead) = &self.ahead {
             return Ok(ahead.borrow().as_ref().is_some_and(Vec::is_empty));
         }
-        let list = match connection.entry(&self.key).await {
-            Err(error) if error.may_pass() => return Err(error),
-            read => read.ok().flatten().map_or_default(|entry| entry.value),
-        };
-        Ok(self.seen.insert(list).is_empty())
+        if self.seen.is_none() {
+            self.seen = match connection.entry(&self.key).await {
+                Err(error) if error.may_pass() => return Err(error),
+                read => Some(read.ok().flatten().map_or_default(|entry| entry.value)),
+            };
+        }
+        Ok(self.seen.as_deref() == Some(""))
     }
 
     /// Starts to join the queue, unless this contender is in it.
@@ -131,10 +139,20 @@ impl Queue {
         }
     }
 
+    /// Leaves the queue after `STAY`, or at `leave`. The contender has got the lock through
+    /// `connection`.
+    pub fn leave_soon(&mut self, connection: &Connection) {
+        let ahead = self.ahead.clone();
+        self.leave(connection);
+        self.stay = ahead.map(|ahead| spawn_local(sleep(STAY).map(|()| drop(ahead))));
+    }
+
     /// Starts to leave the queue through the node of `connection`, if this contender is in it.
     pub fn leave(&mut self, connection: &Connection) {
-        if self.ahead.take().is_some() {
-            self.departure.borrow_mut().node = Some(connection.current);
+        (self.ahead, self.seen) = (None, None);
+        self.departure.borrow_mut().node = Some(connection.current);
+        if let Some(stay) = self.stay.take() {
+            stay.abort();
         }
     }
 
