@@ -74,7 +74,7 @@ struct Waiting<'a>(&'a mut Lock);
 
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
-        self.0.queue.leave(&self.0.reader);
+        self.0.queue.leave();
     }
 }
 
@@ -267,7 +267,7 @@ impl Lock {
     /// After an error the key is left to expire.
     pub async fn release(mut self) -> Result<bool, ClientError> {
         self.lease_keeper = LeaseKeeper::default();
-        self.queue.leave(&self.reader);
+        self.queue.leave();
         let released = self.give_up_key().await;
         self.queue.close().await;
         released

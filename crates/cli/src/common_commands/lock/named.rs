@@ -87,9 +87,10 @@ impl<'a> NamedLock<'a> {
     async fn take_both(&mut self, attempt: Attempt) -> Result<bool, KeyError> {
         let waits = attempt == Attempt::Waiting;
         match (&mut self.v2, attempt) {
-            (Some(v2), Attempt::InTurn) => v2.arrive().await?,
+            // An error is reported later, if the attempt gets as far as the v2 lock.
+            (Some(v2), Attempt::InTurn) if self.v3.is_some() => drop(v2.arrive().await),
             (Some(v2), Attempt::Waiting) => v2.join_queue(),
-            (None, _) | (_, Attempt::Once) => {}
+            (None, _) | (_, Attempt::Once | Attempt::InTurn) => {}
         }
         while self.take_v3(waits).await? {
             let Some(v2) = &mut self.v2 else { return Ok(true) };

@@ -48,7 +48,7 @@ fn patience(ahead: &Ahead) -> Duration {
 struct Departure {
     /// The waiters that seem to be dead, and are removed too.
     dead: Vec<String>,
-    /// The node that the contender uses now. The task's own may have frozen while it was idle.
+    /// The node that gave it the lock. The task's own may have frozen while it was idle.
     node: Option<usize>,
 }
 
@@ -143,14 +143,14 @@ impl Queue {
     /// `connection`.
     pub fn leave_soon(&mut self, connection: &Connection) {
         let ahead = self.ahead.clone();
-        self.leave(connection);
+        self.leave();
+        self.departure.borrow_mut().node = Some(connection.current);
         self.stay = ahead.map(|ahead| spawn_local(sleep(STAY).map(|()| drop(ahead))));
     }
 
-    /// Starts to leave the queue through the node of `connection`, if this contender is in it.
-    pub fn leave(&mut self, connection: &Connection) {
+    /// Starts to leave the queue, if this contender is in it.
+    pub fn leave(&mut self) {
         (self.ahead, self.seen) = (None, None);
-        self.departure.borrow_mut().node = Some(connection.current);
         if let Some(stay) = self.stay.take() {
             stay.abort();
         }
