@@ -18,7 +18,7 @@ use tokio::task::LocalSet;
 pub use self::lock::LockHandle;
 pub use self::watch::WatchHandle;
 use crate::Connection;
-use crate::connection::Pool;
+use crate::connection::pool::Pool;
 
 /// The most requests on keys that are in flight at once, each on a connection of its own.
 const MAX_REQUESTS: usize = 64;

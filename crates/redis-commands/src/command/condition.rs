@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 
-use crate::command::syntax::is;
+use crate::command::words::is;
 use crate::execution::draft::Draft;
 use crate::protocol::reply::Reply;
 

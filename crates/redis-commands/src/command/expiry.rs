@@ -1,7 +1,7 @@
 //! Parses the expiry argument of a command. `Unit` says whether the number is in seconds or
 //! milliseconds, and whether it is a TTL or a Unix time (a *deadline*).
 
-use crate::command::syntax::{Rejection, Time, integer, is};
+use crate::command::words::{Rejection, Time, integer, is};
 use crate::execution::draft::Expiry;
 use crate::limits::MAX_TTL_MS;
 

@@ -4,8 +4,7 @@
 
 use bytes::Bytes;
 
-use crate::command::parse_integer;
-use crate::command::syntax::{Rejection, is};
+use crate::command::words::{Rejection, is, parse_integer};
 use crate::limits::MAX_CLIENT_NAME_BYTES;
 use crate::protocol::reply::{Protocol, Reply, quoted};
 

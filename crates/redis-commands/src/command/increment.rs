@@ -1,10 +1,9 @@
-//! `INCREX`: an increment with bounds and an expiry, which is one step of a rate limiter.
+//! Counters. `INCREX` is an increment with bounds and an expiry, which is one step of a rate limiter.
 
 use bytes::Bytes;
 
 use crate::command::expiry::{Unit, positive_expiry};
-use crate::command::syntax::{Rejection, Time, is, syntax_error};
-use crate::command::{counter_value, not_an_integer, parse_integer};
+use crate::command::words::{Rejection, Time, is, not_an_integer, parse_integer, syntax_error};
 use crate::execution::draft::{Draft, Expiry};
 use crate::protocol::reply::Reply;
 
@@ -91,4 +90,21 @@ impl Increment {
         }
         reply(after, step)
     }
+}
+
+/// The value of a counter: 0 if the key is absent, and `None` if it is not an integer.
+fn counter_value(draft: &Draft) -> Option<i64> {
+    draft.value().map_or(Some(0), |value| parse_integer(value))
+}
+
+/// Runs `INCR` or one of its variants.
+pub(super) fn add(step: i64, draft: &mut Draft) -> Reply {
+    let Some(number) = counter_value(draft) else {
+        return not_an_integer();
+    };
+    let Some(sum) = number.checked_add(step) else {
+        return Reply::error("ERR increment or decrement would overflow");
+    };
+    draft.set_count(sum);
+    Reply::Integer(sum)
 }

@@ -2,8 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::command::syntax;
-use crate::command::syntax::{Rejection, is};
+use crate::command::words::{Rejection, integer, is};
 
 /// A parsed `CLIENT LIST`, `CLIENT KILL` or `SLOWLOG` command.
 #[derive(PartialEq, Eq, Debug)]
@@ -48,7 +47,7 @@ impl Inspection {
                 Inspection::List(Vec::from_iter(of_type(kind)?))
             }
             (b"list", [name, ids @ ..]) if is(name, "id") && !ids.is_empty() => {
-                let ids = ids.iter().map(|id| syntax::integer(id)).collect::<Result<_, _>>()?;
+                let ids = ids.iter().map(|id| integer(id)).collect::<Result<_, _>>()?;
                 Inspection::List(vec![ClientFilter::Ids(ids)])
             }
             (b"list", _) => return Err(syntax_error()),
@@ -62,7 +61,7 @@ impl Inspection {
     pub(crate) fn of_slow_log(subcommand: &[u8], rest: &[Bytes]) -> Result<Self, Rejection> {
         match (&subcommand.to_ascii_lowercase()[..], rest) {
             (b"get", []) => Ok(Inspection::SlowCommands(10)),
-            (b"get", [count]) => match syntax::integer(count) {
+            (b"get", [count]) => match integer(count) {
                 Ok(count @ -1..) => {
                     Ok(Inspection::SlowCommands(count.try_into().unwrap_or(usize::MAX)))
                 }
@@ -83,10 +82,10 @@ fn kill_filters(words: &[Bytes]) -> Result<Vec<ClientFilter>, Rejection> {
     for pair in words.chunks(2) {
         let [name, value] = pair else { return Err(syntax_error()) };
         match &name.to_ascii_lowercase()[..] {
-            b"id" => filters.push(ClientFilter::Ids(vec![syntax::integer(value)?])),
+            b"id" => filters.push(ClientFilter::Ids(vec![integer(value)?])),
             b"addr" => filters.push(ClientFilter::Address(value.clone())),
             b"user" => filters.push(ClientFilter::User(value.clone())),
-            b"maxage" => filters.push(ClientFilter::MinAge(syntax::integer(value)?)),
+            b"maxage" => filters.push(ClientFilter::MinAge(integer(value)?)),
             b"type" => filters.extend(of_type(value)?),
             b"skipme" if is(value, "yes") || is(value, "no") => skips_caller = is(value, "yes"),
             _ => return Err(syntax_error()),

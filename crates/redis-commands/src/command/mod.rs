@@ -14,12 +14,14 @@ mod increment;
 pub(crate) mod inspection;
 pub(crate) mod scan;
 pub(crate) mod syntax;
+pub(crate) mod words;
 
 use bytes::Bytes;
 use identity::is_planted;
 
 use self::condition::Condition;
 use self::increment::Increment;
+use self::words::MAX_INTEGER_BYTES;
 use crate::execution::draft::{Draft, Expiry};
 use crate::protocol::reply::Reply;
 
@@ -245,7 +247,7 @@ impl Command {
                 Ok(holds) => count(holds && draft.delete().is_some()),
                 Err(error) => error,
             },
-            Command::Add(step) => add(*step, draft),
+            Command::Add(step) => increment::add(*step, draft),
             Command::IncrEx(increment) => increment.apply(draft),
             Command::Expire { expiry, if_expiring } => {
                 let is_expiring = draft.ttl_ms().is_some();
@@ -283,35 +285,4 @@ fn token(value: &Bytes, draft: &Draft) -> Reply {
     }
     let too_large = |_| Reply::error("ERR the key's index is too large for an integer reply");
     draft.written_index.try_into().map_or_else(too_large, Reply::Integer)
-}
-
-/// The value of a counter: 0 if the key is absent, and `None` if it is not an integer.
-fn counter_value(draft: &Draft) -> Option<i64> {
-    draft.value().map_or(Some(0), |value| parse_integer(value))
-}
-
-fn add(step: i64, draft: &mut Draft) -> Reply {
-    let Some(number) = counter_value(draft) else {
-        return not_an_integer();
-    };
-    let Some(sum) = number.checked_add(step) else {
-        return Reply::error("ERR increment or decrement would overflow");
-    };
-    draft.set_count(sum);
-    Reply::Integer(sum)
-}
-
-const MAX_INTEGER_BYTES: usize = "-9223372036854775808".len();
-
-/// Parses an integer. Like Redis, it accepts only the canonical form: not `+1`, `01` or `-0`.
-pub(crate) fn parse_integer(text: &[u8]) -> Option<i64> {
-    let is_canonical = matches!(text, [b'0'] | [b'1'..=b'9', ..] | [b'-', b'1'..=b'9', ..]);
-    if !is_canonical || text.len() > MAX_INTEGER_BYTES {
-        return None;
-    }
-    str::from_utf8(text).ok()?.parse().ok()
-}
-
-pub(crate) fn not_an_integer() -> Reply {
-    Reply::error("ERR value is not an integer or out of range")
 }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use crate::command::glob;
-use crate::command::syntax::{Rejection, integer, is, syntax_error};
+use crate::command::words::{Rejection, integer, is, syntax_error};
 use crate::key::prefix_of;
 use crate::limits::MAX_PATTERN_BYTES;
 

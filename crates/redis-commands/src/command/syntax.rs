@@ -8,7 +8,8 @@ use kv::MAX_VALUE_BYTES;
 use crate::command::condition::{Condition, Expected};
 use crate::command::expiry::{Unit, expiry, positive_expiry};
 use crate::command::increment::Increment;
-use crate::command::{Command, SetReply, not_an_integer, parse_integer};
+use crate::command::words::{Rejection, Time, integer, is, syntax_error};
+use crate::command::{Command, SetReply};
 use crate::execution::draft::Expiry;
 use crate::key::DATABASES;
 use crate::protocol::reply::{Reply, quoted};
@@ -82,62 +83,6 @@ const COMMANDS: &[(&str, usize, usize)] = &[
 /// The hash commands that lock and counter libraries send first. They get a more specific error.
 const HASH_COMMANDS: [&str; 7] =
     ["hexists", "hget", "hgetall", "hincrby", "hmget", "hmset", "hsetnx"];
-
-/// When a command arrived.
-#[derive(Clone, Copy, PartialEq, Debug, Default)]
-pub(crate) struct Time {
-    pub unix_ms: i64,
-    /// Whether an absolute deadline is written as such, or as the time that is left.
-    pub keeps_deadlines: bool,
-}
-
-/// Why a command is rejected. The variants affect a transaction or script differently.
-pub(crate) enum Rejection {
-    /// Redis reports this error when the command runs, so the rest of a transaction still runs.
-    Argument(Reply),
-    /// Redis reports a wrong number of arguments when the command is queued.
-    Arity(&'static str),
-    /// Redis may accept the command, but this server does not. If it makes a transaction or a
-    /// script fail, none of their writes apply.
-    Unsupported(Reply),
-    /// The command names a second key. Its whole transaction or script fails without any effect.
-    SecondKey,
-}
-
-impl Rejection {
-    pub fn argument(text: impl Into<String>) -> Rejection {
-        Rejection::Argument(Reply::error(text))
-    }
-
-    pub fn unsupported(text: impl Into<String>) -> Rejection {
-        Rejection::Unsupported(Reply::error(text))
-    }
-
-    pub fn subcommand(command: &str, word: &[u8], supported: &str) -> Rejection {
-        let word = quoted(word);
-        Rejection::unsupported(format!(
-            "ERR unknown subcommand {word}. {command} supports {supported}"
-        ))
-    }
-
-    pub fn into_reply(self) -> Reply {
-        match self {
-            Rejection::Argument(reply) | Rejection::Unsupported(reply) => reply,
-            Rejection::Arity(name) => {
-                Reply::error(format!("ERR wrong number of arguments for '{name}' command"))
-            }
-            Rejection::SecondKey => Reply::error(
-                "ERR this server supports one key per command, script or transaction, and a \
-                 script must declare its key; nothing was changed",
-            ),
-        }
-    }
-}
-
-/// Whether a client's word equals a keyword, ignoring ASCII case.
-pub(crate) fn is(word: &[u8], keyword: &str) -> bool {
-    word.eq_ignore_ascii_case(keyword.as_bytes())
-}
 
 /// The lowercase name of a known command that has a valid number of words.
 pub(crate) fn identify(words: &[Bytes]) -> Result<&'static str, Rejection> {
@@ -247,10 +192,6 @@ pub(crate) fn single_key(keys: &[Bytes]) -> Result<Option<&Bytes>, Rejection> {
     }
 }
 
-pub(crate) fn integer(word: &[u8]) -> Result<i64, Rejection> {
-    parse_integer(word).ok_or_else(|| Rejection::Argument(not_an_integer()))
-}
-
 fn set(
     value: &Bytes,
     condition: Condition,
@@ -290,10 +231,6 @@ fn get_with_expiry(options: &[Bytes], now: Time) -> Result<Command, Rejection> {
         }
         _ => return Err(syntax_error()),
     }))
-}
-
-pub(crate) fn syntax_error() -> Rejection {
-    Rejection::argument("ERR syntax error")
 }
 
 /// Parses the options of `SET`. The conditions exclude one another, and so do `KEEPTTL`, `EX`, `PX`,

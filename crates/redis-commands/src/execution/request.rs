@@ -15,7 +15,7 @@ use identity::is_planted;
 use kv::Key;
 
 use crate::command::condition::Condition;
-use crate::command::syntax::Time;
+use crate::command::words::Time;
 use crate::command::{Access, Command, SetReply};
 use crate::execution::draft::{Effect, Version};
 use crate::execution::observer::Observer;

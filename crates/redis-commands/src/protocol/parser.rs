@@ -6,7 +6,7 @@
 
 use bytes::{Buf, Bytes, BytesMut};
 
-use crate::command::parse_integer;
+use crate::command::words::parse_integer;
 use crate::limits::{MAX_ANONYMOUS_REQUEST_BYTES, MAX_INLINE_BYTES, MAX_REQUEST_BYTES, MAX_WORDS};
 use crate::protocol::reply::Reply;
 

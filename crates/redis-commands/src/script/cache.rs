@@ -6,7 +6,8 @@ use std::sync::{Mutex, MutexGuard};
 use bytes::Bytes;
 use sha1::{Digest as _, Sha1};
 
-use crate::command::syntax::{TOKEN, is};
+use crate::command::syntax::TOKEN;
+use crate::command::words::is;
 use crate::limits::{MAX_CACHED_SCRIPT_BYTES, MAX_CACHED_SCRIPTS};
 
 pub(crate) type Digest = [u8; 20];

@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 
-use crate::command::syntax::is;
+use crate::command::words::is;
 
 /// Redis's command table, with entries `NAME:ARITY` or `NAME|SUBCOMMAND:ARITY`. A negative arity is
 /// a minimum, and `!` marks the commands that scripts must not call. The last line has the commands

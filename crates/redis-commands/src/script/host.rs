@@ -16,7 +16,7 @@ use super::convert::{to_value, to_word};
 use super::meter::{Abort, Meter};
 use super::pattern::{Capture, Matcher, Stop, TOO_COMPLEX};
 use super::{bit, json};
-use crate::command::syntax::{Rejection, Time};
+use crate::command::words::{Rejection, Time, is};
 use crate::command::{Access, syntax};
 use crate::execution::draft::Draft;
 use crate::protocol::reply::{Reply, quoted};
@@ -175,7 +175,7 @@ fn reject(
         other => return Ok(other.into_reply()),
     };
     // Abort, as a script that caught the error would commit half its work or use a wrong database.
-    if context.has_written || syntax::is(name, "select") {
+    if context.has_written || is(name, "select") {
         return Err(meter.stop(Abort::Refused(error)));
     }
     context.refused = Some(error.clone());

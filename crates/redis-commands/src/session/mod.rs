@@ -23,7 +23,7 @@ pub use self::task::{Action, Task};
 use crate::command::handshake::{Client, Hello, Login, Sentinel};
 use crate::command::inspection::Inspection;
 use crate::command::scan::Scan;
-use crate::command::syntax::{Rejection, Time, is};
+use crate::command::words::{Rejection, Time, integer, is};
 use crate::command::{Command, syntax};
 use crate::execution::draft::{State, Version};
 use crate::execution::request::{Request, Step};
@@ -251,8 +251,7 @@ impl Session {
                 )),
             },
             ("select", [number]) => {
-                let number =
-                    u8::try_from(syntax::integer(number)?).ok().filter(|it| *it < DATABASES);
+                let number = u8::try_from(integer(number)?).ok().filter(|it| *it < DATABASES);
                 let out_of_range = || Rejection::argument("ERR DB index is out of range");
                 self.database = Some(number.ok_or_else(out_of_range)?);
                 Action::Reply(Reply::OK)

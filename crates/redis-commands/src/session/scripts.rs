@@ -7,8 +7,7 @@ use std::time::Instant;
 use bytes::Bytes;
 
 use super::{Action, Session, Transaction};
-use crate::command::syntax;
-use crate::command::syntax::{Rejection, is};
+use crate::command::words::{Rejection, integer, is};
 use crate::execution::request::{Eval, Request, Step};
 use crate::limits::MAX_SCRIPT_BYTES;
 use crate::protocol::reply::Reply;
@@ -43,7 +42,7 @@ impl Session {
         name: &str,
         words: &'a [Bytes],
     ) -> Result<(Step, Option<&'a Bytes>), Rejection> {
-        let count = usize::try_from(syntax::integer(&words[2])?)
+        let count = usize::try_from(integer(&words[2])?)
             .map_err(|_| Rejection::argument("ERR Number of keys can't be negative"))?;
         let (keys, arguments) = words[3..].split_at_checked(count).ok_or_else(|| {
             Rejection::argument("ERR Number of keys can't be greater than number of args")

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 
 use crate::command::glob;
-use crate::command::syntax::Rejection;
+use crate::command::words::Rejection;
 use crate::limits::{MAX_PATTERN_BYTES, MAX_SUBSCRIPTIONS};
 use crate::protocol::reply::Reply;
 

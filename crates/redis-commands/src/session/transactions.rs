@@ -5,7 +5,7 @@
 use bytes::Bytes;
 
 use super::{Session, Task, Transaction, Watch};
-use crate::command::syntax::Rejection;
+use crate::command::words::Rejection;
 use crate::command::{Command, syntax};
 use crate::execution::request::{Request, Step};
 use crate::limits::{MAX_REQUEST_BYTES, MAX_TRANSACTION_COMMANDS};

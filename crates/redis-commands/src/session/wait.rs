@@ -6,7 +6,8 @@
 use bytes::Bytes;
 
 use super::{Session, Task, Transaction};
-use crate::command::{Command, not_an_integer, parse_integer};
+use crate::command::Command;
+use crate::command::words::{not_an_integer, parse_integer};
 use crate::execution::request::{Request, Step};
 use crate::protocol::reply::Reply;
 

@@ -22,35 +22,13 @@ use tokio::sync::watch;
 use tokio::task::{JoinHandle, spawn_local};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use self::place::Place;
+use self::place::{Ahead, Departure, GRACE, Place, patience};
 use super::{Connection, Watcher};
 use crate::ClientError;
 
-/// How long the first waiter has to take a free lock.
-const GRACE: Duration = Duration::from_secs(2);
-/// How much longer each further waiter lets the lock stay free, so that the first live one gets it.
-const STAGGER: Duration = Duration::from_millis(250);
 /// How long a new holder stays first in the list. The previous holder often joins again just then,
 /// and if it is distant, a competing write would cost it several round trips and its next turn.
 const STAY: Duration = Duration::from_secs(1);
-
-/// The IDs of the waiters ahead of a contender, or `None` until it has joined the queue.
-type Ahead = Option<Vec<String>>;
-
-/// How long a waiter waits for those ahead of it to act: at most twice `GRACE`.
-fn patience(ahead: &Ahead) -> Duration {
-    let further = ahead.as_ref().map_or(u32::MAX, |ids| ids.len().saturating_sub(1) as u32);
-    GRACE + STAGGER.saturating_mul(further).min(GRACE)
-}
-
-/// What a contender tells its task about leaving the queue.
-#[derive(Debug, Default)]
-struct Departure {
-    /// The waiters that seem to be dead, and are removed too.
-    dead: Vec<String>,
-    /// The node that gave it the lock. The task's own may have frozen while it was idle.
-    node: Option<usize>,
-}
 
 /// One contender's view of a lock's queue. Dropping it leaves the queue in the background.
 #[derive(Debug)]

@@ -9,16 +9,37 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::list::{self, Position};
-use super::{Ahead, Departure, patience};
 use crate::connection::backoff::Outage;
 use crate::{ClientError, Connection, Expected, Watcher, Written};
 
+/// How long the first waiter has to take a free lock.
+pub(super) const GRACE: Duration = Duration::from_secs(2);
+/// How much longer each further waiter lets the lock stay free, so that the first live one gets it.
+const STAGGER: Duration = Duration::from_millis(250);
 /// The list expires this long after its last waiter has died.
 const TTL: Duration = Duration::from_secs(60);
 /// A list that has not changed for about this long is written again, which restarts its TTL.
 const RENEW_AFTER: Duration = Duration::from_secs(20);
 /// The time between attempts once the connection has used up its own retries.
 const OUTAGE_PAUSE: Duration = Duration::from_millis(500);
+
+/// The IDs of the waiters ahead of a contender, or `None` until it has joined the queue.
+pub(super) type Ahead = Option<Vec<String>>;
+
+/// How long a waiter waits for those ahead of it to act: at most twice `GRACE`.
+pub(super) fn patience(ahead: &Ahead) -> Duration {
+    let further = ahead.as_ref().map_or(u32::MAX, |ids| ids.len().saturating_sub(1) as u32);
+    GRACE + STAGGER.saturating_mul(further).min(GRACE)
+}
+
+/// What a contender tells its task about leaving the queue.
+#[derive(Debug, Default)]
+pub(super) struct Departure {
+    /// The waiters that seem to be dead, and are removed too.
+    pub dead: Vec<String>,
+    /// The node that gave it the lock. The task's own may have frozen while it was idle.
+    pub node: Option<usize>,
+}
 
 pub(super) struct Place {
     connection: Connection,
